@@ -232,3 +232,5 @@ pub const LOGGED_PATH_CHARS_MAX: usize = 512;
 pub const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The objects that the last check of a storage migration reads at once; it reads more in further pages.
 pub(crate) const MIGRATION_CHECK_OBJECTS_MAX: usize = 500;
+/// The place of cluster DNS among the usable addresses of the Services' range, from 0: the tenth, as everywhere.
+pub const DNS_ADDRESS_INDEX: u32 = 9;

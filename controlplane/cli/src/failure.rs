@@ -3,6 +3,7 @@ use std::error::Error;
 use keelstone_lifecycle::pki::PkiError;
 
 /// Why a command ended, in one line.
+#[derive(Debug)]
 pub enum Failure {
     /// The command line asks for something impossible: exit code 2.
     Usage(String),

@@ -6,12 +6,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{hash, pki::Pki, Error, Role};
+use crate::{hash, pki::Pki, plan::Plan, Error, Role};
 
 /// The file of a machine's [`ClusterConfig`], among its keys.
 const FILE: &str = "config.json";
 /// This program's minor release.
 pub const RELEASE: &str = concat!(env!("CARGO_PKG_VERSION_MAJOR"), ".", env!("CARGO_PKG_VERSION_MINOR"));
+
+/// A larger configuration file is refused.
+pub const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// Keys of the section `cluster`, each with the words that it adds to a command line.
 pub type Section = BTreeMap<String, Vec<String>>;
@@ -20,7 +23,9 @@ pub type Section = BTreeMap<String, Vec<String>>;
 pub const INGRESS: &str = "ingress";
 /// The key that finalizes the upgrade to the release that it names. The record does not keep it.
 pub const FINALIZE_UPGRADE: &str = "finalize-upgrade";
-pub(crate) const LOAD_BALANCER_RANGE: &str = "load-balancer-range";
+const LOAD_BALANCER_RANGE: &str = "load-balancer-range";
+/// The `pod-max-pids` of new clusters and of the hardened profile.
+pub const POD_PIDS_DEFAULT: &str = "4096";
 
 const MASTERS: &[Role] = &[Role::Master];
 const WORKERS: &[Role] = &[Role::Worker];
@@ -45,6 +50,7 @@ pub const KEYS: &[(&str, &[Role])] = &[
     ("manifests-dir", MASTERS),
     ("pod-max-pids", WORKERS),
     ("pod-network-encryption", ALL),
+    ("pod-network-vxlan", ALL),
     ("quota-backend-bytes", MASTERS),
     ("registry-mirrors", WORKERS),
     ("seccomp-default", WORKERS),
@@ -54,7 +60,7 @@ pub const KEYS: &[(&str, &[Role])] = &[
 
 /// What a cluster that this release creates has without being asked. An upgraded one keeps its behavior.
 pub(crate) fn defaults() -> Section {
-    Section::from([("pod-max-pids".to_owned(), vec!["--pod-max-pids=4096".to_owned()])])
+    Section::from([("pod-max-pids".to_owned(), vec![format!("--pod-max-pids={POD_PIDS_DEFAULT}")])])
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +93,18 @@ impl ClusterConfig {
         self.flags.iter().filter(|(key, _)| follows(key)).map(|(key, words)| (key.clone(), words.clone())).collect()
     }
 
+    /// The plan that is in effect: these keys take the place of the flags of `init` and `machines` that have their names.
+    pub(crate) fn applied_to(&self, plan: &Plan) -> Plan {
+        let mut plan = plan.clone();
+        if let Some(words) = self.flags.get(INGRESS) {
+            plan.ingress = !words.is_empty();
+        }
+        if let Some(words) = self.flags.get(LOAD_BALANCER_RANGE) {
+            plan.load_balancer_range = (!words.is_empty()).then(|| values(words));
+        }
+        plan
+    }
+
     /// Whether this release may write what the one before cannot read.
     pub fn is_finalized(&self) -> bool {
         self.finalized.as_deref().and_then(minor_release) >= minor_release(RELEASE)
@@ -97,8 +115,30 @@ impl ClusterConfig {
     }
 }
 
+/// The values in the words `--flag=value`, joined by commas.
+pub(crate) fn values(words: &[String]) -> String {
+    words.iter().filter_map(|word| Some(word.split_once('=')?.1)).collect::<Vec<_>>().join(",")
+}
+
 /// The first two numbers of `0.3` or `0.3.1`.
 pub fn minor_release(text: &str) -> Option<(u32, u32)> {
     let mut numbers = text.split('.').map(|number| number.parse().ok());
     numbers.next()?.zip(numbers.next()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use keelstone_store_server::StoreConfig;
+
+    /// The store raises its level by itself once all members support the next one, and an older release then refuses to start.
+    #[test]
+    fn the_stores_feature_level_is_that_of_the_release_to_which_a_cluster_can_go_back() {
+        const LEVEL_OF_PREVIOUS_RELEASE: u32 = 3;
+        assert_eq!(
+            StoreConfig::new("m1", Vec::new(), "data").feature_level,
+            LEVEL_OF_PREVIOUS_RELEASE,
+            "a master must report the previous release's level until `ClusterConfig::is_finalized`: add that gate, and \
+             replace this test with one for it"
+        );
+    }
 }

@@ -40,6 +40,8 @@ pub struct JoinService {
     /// The newest record that this master has seen.
     pub records: watch::Receiver<Record>,
     pub tunnels: Tunnels,
+    /// No upgrade may be finalized beside a master that does not, so it tells no release, like one of 0.2.0.
+    pub follows_config: bool,
 }
 
 impl JoinService {
@@ -85,9 +87,11 @@ impl JoinService {
             }
             Call::Join { who, token } => json(self.join(&who, token.as_deref(), source).await?),
             Call::Sync(sync) => json(self.sync(sync, source).await?),
+            Call::Release if !self.follows_config => refuse("this master does not follow the cluster's settings"),
             Call::Release => json(Running { release: RELEASE.to_owned(), now_unix_s: self.env.unix_time_s() }),
             Call::Reach { who, port } => json(self.tunnels.reaches(&self.env, &who, port).await?),
-            Call::Tunnel { who } => refuse(format!("{} is not a worker of this cluster", who.machine.name)),
+            // Only a refused offer gets here. If the worker has been admitted since, it finds no address and offers again.
+            Call::Tunnel { who } => json(self.tunnels.admits(&who)?),
         }
     }
 

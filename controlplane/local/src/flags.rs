@@ -97,6 +97,7 @@ impl Cluster {
                 ("--runtime-socket", containerd.socket().display().to_string()),
                 ("--cgroup-parent", containerd.cgroup_parent()),
             ]));
+            all.extend(self.spec.pod_max_pids.iter().flat_map(|limit| flags(&[("--pod-max-pids", limit.clone())])));
         }
         all
     }
@@ -117,4 +118,34 @@ impl Cluster {
 fn flags(pairs: &[(&str, String)]) -> Vec<String> {
     let words = pairs.iter().flat_map(|(flag, value)| [(*flag).to_owned(), value.clone()]);
     words.filter(|word| !word.is_empty()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use keelstone_env::Env;
+    use keelstone_lifecycle::pki::Pki;
+
+    use super::*;
+    use crate::{
+        process::Processes,
+        spec::{ClusterRequest, ClusterSpec, Timings},
+    };
+
+    fn pid_limit(spec: ClusterSpec) -> Option<String> {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path().to_owned();
+        let (pki, processes) = (Pki::at(&Env::os(), &dir), Processes::new(&dir).unwrap());
+        let cluster = Cluster { dir, spec, pki, processes, program: "keelstone".into(), perturbation: None };
+        cluster.agent_flags(&cluster.spec.workers[0]).into_iter().skip_while(|word| word != "--pod-max-pids").nth(1)
+    }
+
+    #[test]
+    fn only_a_new_cluster_limits_the_processes_of_its_pods() {
+        let (runtime, timings) = ("cri".to_owned(), Timings::FAST);
+        let old: ClusterSpec = serde_json::from_str(include_str!("cluster_version_1.json")).unwrap();
+        assert_eq!(pid_limit(ClusterSpec { runtime: runtime.clone(), ..old }), None);
+        let request = ClusterRequest { masters: 1, workers: 1, port: 0, runtime, timings, network: None };
+        let saved = serde_json::to_string(&ClusterSpec::plan(&request).unwrap()).unwrap();
+        assert_eq!(pid_limit(serde_json::from_str(&saved).unwrap()).as_deref(), Some("4096"));
+    }
 }

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use keelstone_lifecycle::config::POD_PIDS_DEFAULT;
 use serde::{Deserialize, Serialize};
 
 use super::network::{node_address, Network};
@@ -44,6 +45,9 @@ pub struct ClusterSpec {
     /// The workers that serve Ingresses; `None`: all.
     #[serde(default)]
     pub ingress_workers: Option<Vec<String>>,
+    /// The agents' `--pod-max-pids`. A cluster of 0.2.0 or earlier keeps its pods without a limit.
+    #[serde(default)]
+    pub pod_max_pids: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -190,6 +194,7 @@ impl ClusterSpec {
             timings: request.timings.clone(),
             network: request.network.map(Network::numbered),
             ingress_workers: None,
+            pod_max_pids: Some(POD_PIDS_DEFAULT.to_owned()),
         })
     }
 

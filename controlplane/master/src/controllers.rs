@@ -12,18 +12,11 @@ use keelstone_env::Env;
 use keelstone_runtime::{LeaderContext, SharedInformers};
 use tokio::sync::watch;
 
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct ControllerOptions {
-    pub selection: Selection,
-    /// The manifests in it are kept applied while this master leads the controllers.
-    pub manifests_dir: Option<PathBuf>,
-}
-
 #[derive(Clone)]
 pub struct Controllers {
     pub config: ControllersConfig,
-    pub options: ControllerOptions,
+    pub selection: Selection,
+    pub manifests_dir: Option<PathBuf>,
     pub keys: watch::Receiver<Keys>,
     /// This master's name.
     pub host: String,
@@ -38,14 +31,13 @@ pub fn admin(env: &Env, api: &RunningApiServer) -> Client {
 
 impl Controllers {
     pub async fn run(self, context: LeaderContext, informers: SharedInformers) {
-        let Self { config, options, keys, host, admin } = self;
+        let Self { config, selection, manifests_dir, keys, host, admin } = self;
         // The guard fences its writes, so that a former leader cannot apply an older file.
         let admin = context.client.guard().map(|guard| admin.guarded(guard.clone()));
-        let manifests =
-            async { Some(manifests::keep_applied(admin.as_ref()?, options.manifests_dir.as_ref()?, &host).await) };
+        let manifests = async { Some(manifests::keep_applied(admin.as_ref()?, manifests_dir.as_ref()?, &host).await) };
         tokio::select! {
             biased;
-            () = run_selected(context, informers, config, keys, options.selection.clone()) => {}
+            () = run_selected(context, informers, config, keys, selection) => {}
             Some(never) = manifests => match never {},
         }
     }

@@ -7,12 +7,12 @@ mod candidate;
 mod controllers;
 mod shutdown;
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{future::Future, path::PathBuf, sync::Arc, time::Duration};
 
 use futures::FutureExt;
-use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
+use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, OptionalPlugins, RunningApiServer};
 use keelstone_client::{CancellationToken, Client, ClusterPin, SharedObjects, TcpOptions, TcpTransport};
-use keelstone_controllers::{ControllersConfig, KeyFiles};
+use keelstone_controllers::{ControllersConfig, KeyFiles, Selection};
 use keelstone_engine::Engine;
 use keelstone_env::{ClientTls, Env, TlsFiles};
 use keelstone_runtime::Parts;
@@ -21,7 +21,6 @@ use keelstone_store_server::{RunningStore, StoreConfig, StoreServer};
 use tokio::task::JoinHandle;
 
 use candidate::Candidate;
-pub use controllers::ControllerOptions;
 use controllers::Controllers;
 
 /// The leading parts, by the names of their leases.
@@ -73,8 +72,16 @@ pub struct ClientFiles {
     pub scheduler: Option<TlsFiles>,
     pub controllers: Option<TlsFiles>,
     pub controller_keys: KeyFiles,
-    /// No file, but a setting that [`ApiServerConfig`] has no field for.
-    pub admission_plugins: keelstone_apiserver::OptionalPlugins,
+}
+
+/// The settings that [`MasterConfig`] and its parts, which are exhaustive, have no fields for.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct MasterOptions {
+    pub admission_plugins: OptionalPlugins,
+    pub controllers: Selection,
+    /// The manifests in it are kept applied while this master leads the controllers.
+    pub manifests_dir: Option<PathBuf>,
 }
 
 /// A master at work. Dropping it does not stop it: [`Master::shutdown`] does.
@@ -114,10 +121,10 @@ impl Master {
         store: RunningStore,
         files: ClientFiles,
     ) -> Result<Self, MasterError> {
-        Self::start_with(env, config, store, files, ControllerOptions::default()).await
+        Self::start_with(env, config, store, files, MasterOptions::default()).await
     }
 
-    /// As [`Master::start_following`], with further options for the controllers.
+    /// As [`Master::start_following`], with further settings.
     ///
     /// # Errors
     /// An address, key or file that cannot be used.
@@ -126,12 +133,13 @@ impl Master {
         config: MasterConfig,
         store: RunningStore,
         files: ClientFiles,
-        options: ControllerOptions,
+        options: MasterOptions,
     ) -> Result<Self, MasterError> {
+        let MasterOptions { admission_plugins, controllers: selection, manifests_dir } = options;
         let name = config.api.name.clone();
         // A perturbation plan may hold back the watches of one of the two.
         let standby = config.api.perturbation.is_none().then(Arc::default);
-        let api = ApiServer::start_with_plugins(env.clone(), config.api, store.kv(), &files.admission_plugins).await?;
+        let api = ApiServer::start_with_plugins(env.clone(), config.api, store.kv(), &admission_plugins).await?;
         let stop = CancellationToken::new();
         let leading = Parts::new(&env);
         api.accompany(Arc::new(LeadingParts(leading.clone())));
@@ -158,7 +166,7 @@ impl Master {
         let controllers_client = component(config.controllers_tls, files.controllers.as_ref(), CONTROLLERS)?;
         let (scheduler, keys) = (config.scheduler, files.controller_keys.follow(&env, &config.controllers)?);
         let (host, admin) = (candidate.name.clone(), controllers::admin(&env, &api));
-        let controllers = Controllers { config: config.controllers, options, keys, host, admin };
+        let controllers = Controllers { config: config.controllers, selection, manifests_dir, keys, host, admin };
         let parts = vec![
             candidate.stand(SCHEDULER, scheduler_client, move |context, informers| {
                 keelstone_scheduler::run_with(context, informers, scheduler.clone())

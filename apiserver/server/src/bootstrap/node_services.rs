@@ -6,6 +6,7 @@ use keelstone_machinery::status::ApiResult;
 use serde_json::{json, Value};
 
 use super::ApiCaller;
+use crate::constants::DNS_ADDRESS_INDEX;
 use crate::{config::ServiceCidr, network_view};
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -15,8 +16,6 @@ const PROXY: &str = "system:kube-proxy";
 /// The Lease with the masters' public keys for an encrypted pod network.
 const MASTERS_KEYS: &str = "keelstone-pod-network";
 const SERVICES: &str = "/api/v1/namespaces/kube-system/services";
-/// The DNS Service has the tenth address of the range, as everywhere.
-const DNS_INDEX: u32 = 9;
 
 /// The roles and bindings that let nodes read more than the Node authorizer allows them. Network policies select among
 /// the pods of all nodes, which is more than a node itself may see.
@@ -51,7 +50,7 @@ pub fn roles() -> Vec<BootstrapObject> {
 /// # Errors
 /// The API's, when it cannot be asked.
 pub async fn ensure_dns(caller: &ApiCaller, cidr: ServiceCidr) -> ApiResult<()> {
-    if cidr.usable() <= DNS_INDEX || caller.read(&format!("{SERVICES}/kube-dns")).await?.is_some() {
+    if cidr.usable() <= DNS_ADDRESS_INDEX || caller.read(&format!("{SERVICES}/kube-dns")).await?.is_some() {
         return Ok(());
     }
     match caller.create(SERVICES, &dns_service(cidr)).await {
@@ -77,7 +76,7 @@ fn dns_service(cidr: ServiceCidr) -> Value {
             },
         },
         "spec": {
-            "type": "ClusterIP", "clusterIP": cidr.address(DNS_INDEX).to_string(),
+            "type": "ClusterIP", "clusterIP": cidr.address(DNS_ADDRESS_INDEX).to_string(),
             "ports": [
                 {"name": "dns", "port": 53, "protocol": "UDP"},
                 {"name": "dns-tcp", "port": 53, "protocol": "TCP"},

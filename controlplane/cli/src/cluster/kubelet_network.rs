@@ -27,8 +27,6 @@ use crate::{
 };
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
-/// The place of cluster DNS in the range of Services, after its first address; kubeadm tells the kubelet the same.
-const DNS_INDEX: usize = 9;
 
 #[derive(Args)]
 pub struct NetworkArguments {
@@ -110,7 +108,7 @@ async fn serve(env: &Env, node: Joined) -> Result<(), Failure> {
     }
     let dns = DnsConfig {
         domain: cluster.dns_domain,
-        addresses: cluster.service_subnet.hosts().nth(DNS_INDEX).into_iter().collect(),
+        addresses: keelstone_lifecycle::plan::dns_address_in(cluster.service_subnet).into_iter().collect(),
         listen: Vec::new(),
         ranges: vec![cluster.service_subnet.to_string(), cluster.pod_subnet.to_string()],
         resolvers: Resolvers::File("/etc/resolv.conf".into()),

@@ -223,6 +223,12 @@ pub async fn run(mut arguments: AgentArguments, flags: &Flags) -> Result<(), Fai
     }
 }
 
+/// Checks the flags that a cluster's settings can change, and the files that they name, as a start would.
+pub fn check(arguments: &AgentArguments) -> Result<(), Failure> {
+    arguments.services.check()?;
+    arguments.pods.apply(&mut NodeOptions::default())
+}
+
 async fn start(env: Env, arguments: &AgentArguments, renew_errors: Arc<AtomicU64>) -> Result<Agent, Failure> {
     let pin = arguments.root_dir.join("cluster-uid");
     let cluster =

@@ -25,7 +25,11 @@ pub async fn settings_change(member: &Member, flags: &Flags) {
         let config = member.wait_for_config(|config| config.flags_of(Role::Worker) != flags.cluster).await;
         let reader = Reader::of(flags);
         match keelstone_env::Env::os().offload(move || reader.check_agent(&config)).await {
-            Ok(()) => return tracing::info!("the cluster's settings have changed: this agent restarts"),
+            Ok(()) => {
+                // The next start cannot tell that the key has been removed.
+                follow_ingress(member, flags).await;
+                return tracing::info!("the cluster's settings have changed: this agent restarts");
+            }
             Err(why) => tracing::warn!(why, "this agent cannot restart with the cluster's settings"),
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -35,15 +39,20 @@ pub async fn settings_change(member: &Member, flags: &Flags) {
 /// The work of an agent that serves. It never returns.
 pub async fn serve(member: &Member, flags: &Flags, root_dir: &Path, port: u16) {
     member.open_tunnels(port);
-    if flags.cluster.contains_key(INGRESS) {
-        let (settings, who) = (member.settings(), member.identity());
-        let env = keelstone_env::Env::os();
-        let followed = env.offload(move || Systemd::default().follow_ingress(&settings, &who));
-        if let Err(error) = followed.await {
-            tracing::warn!(%error, "cannot apply the setting `ingress`: run `keelstone join` on this worker again");
-        }
-    }
+    follow_ingress(member, flags).await;
     member.wait_for_config(ClusterConfig::is_finalized).await;
     skew::note_start(root_dir);
     std::future::pending().await
+}
+
+/// An agent that has started without the key `ingress` leaves the unit as it was installed.
+async fn follow_ingress(member: &Member, flags: &Flags) {
+    if !flags.cluster.contains_key(INGRESS) {
+        return;
+    }
+    let (settings, who) = (member.settings(), member.identity());
+    let env = keelstone_env::Env::os();
+    if let Err(error) = env.offload(move || Systemd::default().follow_ingress(&settings, &who)).await {
+        tracing::warn!(%error, "cannot apply the setting `ingress`: run `keelstone join` on this worker again");
+    }
 }

@@ -2,6 +2,7 @@
 
 use clap::{Arg, Args};
 use keelstone_access::admission::{AdmissionConfig, Level};
+use keelstone_lifecycle::config::POD_PIDS_DEFAULT;
 
 use super::heading;
 
@@ -12,7 +13,7 @@ const PROFILE: [(&str, &str); 7] = [
     ("service-account-extend-token-expiration", "false"),
     ("audit-log-maxage", "30"),
     ("audit-log-maxbackup", "10"),
-    ("pod-max-pids", "4096"),
+    ("pod-max-pids", POD_PIDS_DEFAULT),
     ("seccomp-default", "true"),
 ];
 

@@ -67,6 +67,9 @@ pub struct NodeServices {
     /// machines.
     #[arg(long)]
     pod_network_encryption: bool,
+    /// Sends all traffic of --pod-routes through VXLAN, also on a shared link; the same on all machines.
+    #[arg(long)]
+    pod_network_vxlan: bool,
     /// The provider of the pod network. builtin: `join` and `install` write a CNI configuration with a bridge;
     /// external: a CNI plugin such as flannel writes its own, and --pod-routes has no effect.
     #[arg(long, value_enum, default_value = "builtin")]
@@ -153,12 +156,7 @@ impl Parts {
 impl NodeServices {
     /// Refuses flags that contradict each other.
     pub fn check(&self) -> Result<(), Failure> {
-        let text =
-            "--pod-network-encryption needs --pod-routes and --cni builtin; with another CNI plugin, use its own";
-        match self.pod_network_encryption && !self.has_routes() {
-            true => Err(Failure::Usage(text.into())),
-            false => Ok(()),
-        }
+        check_encryption(self.pod_network_encryption, self.has_routes())
     }
 
     fn has_routes(&self) -> bool {
@@ -189,6 +187,16 @@ impl NodeServices {
             true => vec![CLUSTER_DNS],
             false => self.cluster_dns.clone(),
         }
+    }
+}
+
+/// Without its own routes, a machine would silently send the pods' traffic unencrypted.
+pub fn check_encryption(is_encrypted: bool, has_routes: bool) -> Result<(), Failure> {
+    let text = "--pod-network-encryption needs --pod-routes, and on a worker --cni builtin; with another CNI \
+                plugin, use its own";
+    match is_encrypted && !has_routes {
+        true => Err(Failure::Usage(text.into())),
+        false => Ok(()),
     }
 }
 
@@ -245,7 +253,8 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
         // Only the node's own certificate may write its Node.
         let writer = nodes_own.client(env)?.named("keelstone-routes");
         let config = RoutesConfig::node(&arguments.name, writer, addresses.clone(), services.cluster_cidr.clone());
-        pod_routes(env, client, config.encrypted(services.pod_network_encryption));
+        let config = config.encrypted(services.pod_network_encryption).always_vxlan(services.pod_network_vxlan);
+        pod_routes(env, client, config);
     }
     if parts.proxy {
         let client = credentials.client(env)?.named("keelstone-proxy");

@@ -1,7 +1,6 @@
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
-use keelstone_apiserver::OptionalPlugins;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
@@ -14,7 +13,7 @@ use keelstone_lifecycle::{
     Role,
 };
 use keelstone_local as up;
-use keelstone_master::{ControllerOptions, Election, Master, MasterConfig, MasterError};
+use keelstone_master::{Election, Master, MasterConfig, MasterError, MasterOptions};
 use keelstone_store_server::{flags::election_timing, StoreConfig, StoreServer, Timing};
 
 use super::{
@@ -27,7 +26,7 @@ use super::{
     leading::scheduler_config,
     load_balancer::LoadBalancerArguments,
     node_ipam::NodeIpamArguments,
-    node_services::pod_routes,
+    node_services::{check_encryption, pod_routes},
     perturbation, stop_within,
     store::{initial_members, log_dir, open_state},
     store_ended,
@@ -166,6 +165,9 @@ pub struct ServerArguments {
     /// machines.
     #[arg(long, help_heading = heading::NETWORK)]
     pod_network_encryption: bool,
+    /// Sends all traffic of --pod-routes through VXLAN, also on a shared link; the same on all machines.
+    #[arg(long, help_heading = heading::NETWORK)]
+    pod_network_vxlan: bool,
     #[command(flatten, next_help_heading = heading::AUDIT_LOG)]
     audit: AuditArguments,
     #[command(flatten)]
@@ -197,10 +199,8 @@ pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Fa
     if arguments.profile.hardened {
         arguments.audit.turn_on(super::hardened::AUDIT_POLICY, &arguments.data_dir.join("audit/audit.log"));
     }
-    let mut plugins = arguments.access.plugins();
-    let mut config = config(&arguments, &mut plugins, &pki)?;
+    let (mut config, master_options) = config(&arguments, &pki)?;
     let mut files = pki.secure_master(&mut config)?;
-    files.admission_plugins = plugins;
     files.controller_keys.account_key = Some(arguments.tokens.signing_key_file(&pki));
     let offsite = arguments.offsite.prepare(config.store.backup.as_ref(), &arguments.pki_dir).await?;
     let offsite = match &joined {
@@ -229,11 +229,8 @@ pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Fa
     monitoring.followed_settings = Arc::new(arguments.manifests.shared_with(arguments.access.shared_files()));
     monitoring.token_keys = Some(token_keys.clone());
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
-    let mut controllers = ControllerOptions::default();
-    controllers.selection = arguments.selection.selection();
-    controllers.manifests_dir.clone_from(&arguments.manifests.manifests_dir);
     let store = store.map_err(MasterError::Store)?;
-    let master = Master::start_with(api_env, config, store, files.clone(), controllers).await?;
+    let master = Master::start_with(api_env, config, store, files.clone(), master_options).await?;
     arguments.kubelets.apply(master.api())?;
     master.api().follow_token_keys(token_keys);
     master.api().show_flags(flags.values("server"));
@@ -246,7 +243,8 @@ pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Fa
         let own = advertised.into_iter().chain(arguments.listen.parse().ok().or(own).map(|own| own.ip()));
         let own = own.filter(|own: &std::net::IpAddr| !own.is_unspecified()).collect();
         let routes = keelstone_proxy::routes::RoutesConfig::master(own, arguments.node_ipam.cluster_cidr());
-        let (routes_env, routes) = (env.clone(), routes.encrypted(arguments.pod_network_encryption));
+        let routes = routes.encrypted(arguments.pod_network_encryption).always_vxlan(arguments.pod_network_vxlan);
+        let routes_env = env.clone();
         env.spawn(async move {
             pinned.await;
             pod_routes(&routes_env, client, routes);
@@ -294,7 +292,7 @@ pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Fa
 
 /// Reads the flags and the files that they name as a start would, and starts nothing.
 pub fn check(arguments: &ServerArguments) -> Result<(), Failure> {
-    config(arguments, &mut arguments.access.plugins(), &super::pki(&arguments.pki_dir)).map(drop)
+    config(arguments, &super::pki(&arguments.pki_dir)).map(drop)
 }
 
 /// The flags that must be the same on all masters and that the monitor does not take from a [`MasterConfig`].
@@ -322,7 +320,8 @@ fn store_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
 }
 
 /// Without the certificates.
-fn config(arguments: &ServerArguments, plugins: &mut OptionalPlugins, pki: &Pki) -> Result<MasterConfig, Failure> {
+fn config(arguments: &ServerArguments, pki: &Pki) -> Result<(MasterConfig, MasterOptions), Failure> {
+    check_encryption(arguments.pod_network_encryption, arguments.pod_routes)?;
     let mut api = arguments.tokens.config(&arguments.name, pki)?;
     let (host, port) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     api.advertise_host = arguments.advertise_address.clone().unwrap_or_else(|| host.to_owned());
@@ -337,7 +336,10 @@ fn config(arguments: &ServerArguments, plugins: &mut OptionalPlugins, pki: &Pki)
     if arguments.profile.hardened {
         super::hardened::pod_security(&mut api.admission);
     }
-    admission(&mut api.admission, plugins, arguments.admission_control_config_file.as_deref())?;
+    let mut options = MasterOptions::default();
+    (options.admission_plugins, options.controllers) = (arguments.access.plugins(), arguments.selection.selection());
+    options.manifests_dir.clone_from(&arguments.manifests.manifests_dir);
+    admission(&mut api.admission, &mut options.admission_plugins, arguments.admission_control_config_file.as_deref())?;
     arguments.access.apply(&mut api)?;
     api.encryption = encryption(arguments.encryption_provider_config.as_deref())?;
     api.audit = arguments.audit.config()?;
@@ -346,7 +348,7 @@ fn config(arguments: &ServerArguments, plugins: &mut OptionalPlugins, pki: &Pki)
     let mut masters = vec![arguments.listen.clone()];
     masters.extend(arguments.masters.iter().filter(|m| **m != arguments.listen).cloned());
     let account_key = Some(AccountKey(api.service_account_key.clone()));
-    Ok(MasterConfig {
+    let config = MasterConfig {
         store: store_config(arguments)?,
         api,
         masters,
@@ -369,7 +371,8 @@ fn config(arguments: &ServerArguments, plugins: &mut OptionalPlugins, pki: &Pki)
             pod_ranges: arguments.node_ipam.ranges()?,
             ..ControllersConfig::default()
         },
-    })
+    };
+    Ok((config, options))
 }
 
 fn quota(text: &str) -> Result<u64, String> {

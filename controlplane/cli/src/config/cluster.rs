@@ -1,8 +1,11 @@
 //! The section `cluster`: flags that a master takes into the cluster's record, from where all machines get them.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::LazyLock,
+};
 
-use clap::{Arg, ArgAction, Command, Parser};
+use clap::{Arg, ArgAction, Args, Command};
 use keelstone_env::Env;
 use keelstone_lifecycle::{
     config::{minor_release, ClusterConfig, Section, FINALIZE_UPGRADE, INGRESS, KEYS},
@@ -12,8 +15,10 @@ use keelstone_lifecycle::{
 
 use super::{one_line, settings::Settings, Flags};
 use crate::{
-    arguments::{self, Arguments},
-    commands::server,
+    commands::{
+        agent::{self, AgentArguments},
+        server,
+    },
     failure::Failure,
 };
 
@@ -28,7 +33,7 @@ const FIXED: [(&str, &str); 4] = [
 /// Stands for the command line of a worker's unit.
 const SOME_AGENT: [&str; 5] = ["--name=w", "--address=192.0.2.1", "--kubeconfig=k", "--root-dir=r", "--pod-routes"];
 
-fn command_of(role: Role) -> &'static str {
+pub(super) fn command_of(role: Role) -> &'static str {
     match role {
         Role::Master => "server",
         Role::Worker => "agent",
@@ -39,18 +44,22 @@ pub(super) fn keys() -> impl Iterator<Item = &'static str> {
     KEYS.iter().map(|(key, _)| *key).chain([FINALIZE_UPGRADE])
 }
 
+/// Checks the values of the keys that are no flags.
+static OWN_KEYS: LazyLock<Command> = LazyLock::new(|| {
+    let release = |text: &str| minor_release(text).map(|_| text.to_owned()).ok_or("expected a release such as 0.3");
+    let finalize = Arg::new(FINALIZE_UPGRADE).long(FINALIZE_UPGRADE).value_parser(release);
+    let mut own = Command::new(SECTION).args([Arg::new(INGRESS).long(INGRESS).action(ArgAction::SetTrue), finalize]);
+    own.build();
+    own
+});
+
 /// The command whose definition checks the values of this key; `None` if the section has no such key.
-pub(super) fn definition(key: &str, commands: &[Command]) -> Option<Command> {
+pub(super) fn definition<'a>(key: &str, commands: &'a [Command]) -> Option<&'a Command> {
     if [INGRESS, FINALIZE_UPGRADE].contains(&key) {
-        let release = |text: &str| minor_release(text).map(|_| text.to_owned()).ok_or("expected a release such as 0.3");
-        let finalize = Arg::new(FINALIZE_UPGRADE).long(FINALIZE_UPGRADE).value_parser(release);
-        let mut own =
-            Command::new(SECTION).args([Arg::new(INGRESS).long(INGRESS).action(ArgAction::SetTrue), finalize]);
-        own.build();
-        return Some(own);
+        return Some(&OWN_KEYS);
     }
     let (_, roles) = KEYS.iter().find(|(known, _)| *known == key)?;
-    commands.iter().find(|command| command.get_name() == command_of(roles[0])).cloned()
+    commands.iter().find(|command| command.get_name() == command_of(roles[0]))
 }
 
 pub(super) fn why_fixed(key: &str) -> Option<String> {
@@ -87,9 +96,9 @@ impl Reader {
         Self { given: flags.given.clone(), file: flags.file.clone() }
     }
 
-    /// Whether this worker's own files and these flags of the cluster make a valid command line.
+    /// Whether this worker could start with its own files and these flags of the cluster.
     pub fn check_agent(&self, config: &ClusterConfig) -> Result<(), String> {
-        check(Role::Worker, &self.given, config)
+        check(Role::Worker, &self.given, config, agent::check)
     }
 }
 
@@ -103,48 +112,29 @@ impl ConfigReader for Reader {
     }
 
     fn check(&self, config: &ClusterConfig) -> Result<(), String> {
-        check(Role::Worker, &SOME_AGENT.map(str::to_owned), config)?;
-        check(Role::Master, &self.given, config)
+        // The files that workers' flags name are not on this machine.
+        check(Role::Worker, &SOME_AGENT.map(str::to_owned), config, |agent: &AgentArguments| agent.services.check())?;
+        check(Role::Master, &self.given, config, server::check)
     }
 }
 
 /// Reads the command line `given` with the cluster's flags, as a start would.
-fn check(role: Role, given: &[String], config: &ClusterConfig) -> Result<(), String> {
+fn check<A: Args>(
+    role: Role,
+    given: &[String],
+    config: &ClusterConfig,
+    rules: fn(&A) -> Result<(), Failure>,
+) -> Result<(), String> {
     let flags = Flags::expand_with(command_of(role), given, config.flags_of(role));
     if !flags.mistakes.is_empty() {
         return Err(flags.mistakes.join("; "));
     }
-    let words = ["keelstone", command_of(role)].into_iter().chain(flags.words.iter().map(String::as_str));
-    let checked = match Arguments::try_parse_from(words).map(|arguments| arguments.command) {
-        Ok(arguments::Command::Server(arguments)) => server::check(&arguments),
-        Ok(arguments::Command::Agent(arguments)) => arguments.services.check(),
-        Ok(_) => Ok(()),
-        Err(error) => Err(Failure::Usage(one_line(&error))),
-    };
+    let matches =
+        A::augment_args(Command::new(command_of(role)).no_binary_name(true)).try_get_matches_from(&flags.words);
+    let arguments = matches.and_then(|matches| A::from_arg_matches(&matches));
+    let checked = arguments.map_err(|error| Failure::Usage(one_line(&error))).and_then(|arguments| rules(&arguments));
     checked.map_err(|(Failure::Usage(why) | Failure::Failed(why))| flags.explain(&why))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{super::settings, *};
-
-    #[test]
-    fn each_key_is_a_flag_of_the_roles_that_follow_it() {
-        let commands = settings::commands();
-        for (key, roles) in KEYS.iter().filter(|(key, _)| *key != INGRESS) {
-            for role in *roles {
-                let command = commands.iter().find(|command| command.get_name() == command_of(*role)).unwrap();
-                assert!(settings::find(command, key).is_some(), "`{}` has no --{key}", command_of(*role));
-            }
-        }
-    }
-
-    #[test]
-    fn the_reference_lists_each_key() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
-        let page = std::fs::read_to_string(page).unwrap();
-        for key in keys().chain(FIXED.map(|(key, _)| key)) {
-            assert!(page.contains(&format!("`{key}`")), "{key}");
-        }
-    }
-}
+mod tests;

@@ -18,7 +18,10 @@ use std::{
 };
 
 use clap::{Args, CommandFactory};
-use keelstone_lifecycle::config::Section;
+use keelstone_lifecycle::{
+    config::{Section, FILE_BYTES_MAX},
+    Role,
+};
 
 use self::settings::{Setting, Settings};
 use crate::failure::Failure;
@@ -27,8 +30,6 @@ use crate::failure::Failure;
 pub const DEFAULT_PATH: &str = "/etc/keelstone/config.yaml";
 /// The commands that have a section.
 const COMMANDS: [&str; 3] = ["server", "agent", "ingress"];
-/// A larger file is refused.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The flag, for the help text and the parser; [`Flags::expand`] has read the file by then.
 #[derive(Args)]
@@ -92,7 +93,7 @@ impl Flags {
             all.retain(|earlier| earlier.flag != flag || earlier.place.is_empty());
             all.push(Setting { command: command.into(), flag, words: given.to_vec(), place: String::new() });
             let Some(file) = file.map(PathBuf::from) else { continue };
-            if command != "server" {
+            if command == cluster::command_of(Role::Worker) {
                 shared.drain(..).for_each(|setting| put(&mut all, setting));
             }
             let read = read(&file);
@@ -173,8 +174,8 @@ fn name(word: &str) -> Option<&str> {
 
 fn read(file: &Path) -> Settings {
     let mut bytes = Vec::new();
-    let why = match File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
-        Ok(length) if length as u64 <= FILE_BYTES_MAX => return Settings::parse(file, &bytes),
+    let why = match File::open(file).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)) {
+        Ok(length) if length <= FILE_BYTES_MAX => return Settings::parse(file, &bytes),
         Ok(_) => format!("it is larger than {FILE_BYTES_MAX} bytes"),
         Err(error) if error.kind() == io::ErrorKind::NotFound && file == Path::new(DEFAULT_PATH) => {
             return Settings::default();

@@ -89,7 +89,7 @@ impl Settings {
 
     fn read_key(&mut self, section: &str, entry: &Entry<'_>, place: &str, all: &[Command]) -> Result<(), String> {
         let unknown = || unknown_key(entry.key, section, all);
-        let command = &definition(section, entry.key, all).ok_or_else(unknown)?;
+        let command = definition(section, entry.key, all).ok_or_else(unknown)?;
         let (flag, argument) = find(command, entry.key).ok_or_else(unknown)?;
         if self.all.iter().any(|earlier| earlier.command == section && earlier.flag == flag) {
             return Err("duplicate key: remove one".into());
@@ -106,10 +106,10 @@ fn sections() -> impl Iterator<Item = &'static str> {
 }
 
 /// The command that checks the values of a key, if the section has that key.
-fn definition(section: &str, key: &str, commands: &[Command]) -> Option<Command> {
+fn definition<'a>(section: &str, key: &str, commands: &'a [Command]) -> Option<&'a Command> {
     match section {
         cluster::SECTION => cluster::definition(key, commands),
-        _ => commands.iter().find(|command| command.get_name() == section && find(command, key).is_some()).cloned(),
+        _ => commands.iter().find(|command| command.get_name() == section && find(command, key).is_some()),
     }
 }
 

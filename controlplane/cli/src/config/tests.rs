@@ -161,9 +161,8 @@ fn files_are_read_as_editors_save_them() {
 #[test]
 fn a_file_must_be_there_and_of_a_bounded_size() {
     assert!(expand("agent", "--config FILE.yaml", "").1.starts_with("FILE.yaml: No such file"));
-    let comment = |bytes: u64| "#".repeat(usize::try_from(bytes).unwrap());
-    assert_eq!(flags("agent", comment(FILE_BYTES_MAX)), "");
-    assert!(expand("agent", "--config FILE", comment(FILE_BYTES_MAX + 1)).1.contains("larger than"));
+    assert_eq!(flags("agent", "#".repeat(FILE_BYTES_MAX)), "");
+    assert!(expand("agent", "--config FILE", "#".repeat(FILE_BYTES_MAX + 1)).1.contains("larger than"));
     assert_eq!(expand("agent", "--config FILE --help", "wrong").1, "");
 }
 

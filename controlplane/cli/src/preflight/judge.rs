@@ -154,7 +154,7 @@ pub fn programs(service: &Service) -> Vec<(&'static str, &'static str)> {
     let has_routes = has_pod_routes(service);
     let needs = [
         (("ip", "iproute2"), has_routes || has_proxy(service) || !service.value("virtual-ip").is_empty()),
-        (("nft", "nftables"), has_proxy(service) || (has_routes && service.command == "agent")),
+        (("nft", "nftables"), has_proxy(service) || has_routes),
     ];
     needs.into_iter().filter_map(|(program, is_needed)| is_needed.then_some(program)).collect()
 }
@@ -245,7 +245,11 @@ impl Judge<'_> {
             self.error(Check::Flags, refusal + &see);
         }
         for (program, package) in &facts.missing_programs {
-            self.error(Check::Programs, format!("{program} is missing: apt-get install {package}"));
+            let text = format!("{program} is missing: apt-get install {package}");
+            match *program == "nft" && self.is_master_of_one_link() {
+                true => self.warn(Check::Programs, text + " before a machine joins from another subnet"),
+                false => self.error(Check::Programs, text),
+            }
         }
         for module in &facts.missing_modules {
             let text = format!("the kernel lacks the module {module}: install kmod and this kernel's modules");
@@ -261,6 +265,17 @@ impl Judge<'_> {
             let masters = facts.silent_masters.join(", ");
             self.warn(Check::Masters, format!("no response from {masters}; the agent will keep trying"));
         }
+    }
+
+    /// Such a master needs no tunnel to pods, and so no `nft`, as far as its flags tell: they do not name the workers.
+    fn is_master_of_one_link(&self) -> bool {
+        let Self { service, facts, .. } = *self;
+        let is_on_link = |master: SocketAddr| facts.addresses.iter().any(|own| own.contains(&master.ip()));
+        service.command == "server"
+            && !service.has("pod-network-encryption")
+            && !service.has("pod-network-vxlan")
+            && !service.has("pod-network-vxlan")
+            && service.items("masters").iter().filter_map(|master| master.parse().ok()).all(is_on_link)
     }
 
     fn ports(&mut self) {
@@ -370,6 +385,14 @@ impl Judge<'_> {
                 None => "apt-get install containerd runc containernetworking-plugins",
             };
             self.error(Check::Runtime, format!("{}: {why}; {next}", self.service.value("runtime-socket")));
+        }
+        let socket = self.service.value("runtime-socket");
+        if runtime.silence.is_none() && runtime.containerd.is_none() && socket.contains("containerd") {
+            let text = format!(
+                "`containerd config dump` does not describe the runtime at {socket}: check yourself that it has the CNI \
+                 plugins, reads {CNI_CONFIG_DIR} and uses the agent's cgroup driver"
+            );
+            self.warn(Check::Runtime, text);
         }
         let Some(config) = runtime.containerd.as_ref().filter(|config| !config.is_cri_disabled) else {
             return self.verdict.mends.push(Mend::PodNetwork(CNI_CONFIG_DIR.into()));

@@ -150,6 +150,13 @@ fn another_cni_plugin_is_welcome_without_our_routes_and_stops_no_upgrade() {
 }
 
 #[test]
+fn a_containerd_that_cannot_be_judged_is_a_warning() {
+    let unknown = |facts: &mut Facts| runtime(facts).containerd = None;
+    assert!(said("", unknown).starts_with("warning [runtime]: `containerd config dump` does not describe"));
+    assert_eq!(said("--runtime-socket /run/crio/crio.sock", unknown), "");
+}
+
+#[test]
 fn the_agent_follows_containerd_unless_its_administrator_has_chosen() {
     let other = |facts: &mut Facts| {
         containerd(facts).has_systemd_cgroups = true;
@@ -165,10 +172,28 @@ fn the_agent_follows_containerd_unless_its_administrator_has_chosen() {
 fn a_service_needs_only_what_its_flags_ask_for() {
     let ports = |service: &Service| listeners(service).iter().map(|one| one.address.port()).collect::<Vec<_>>();
     let master = Service::new("server", "--name m1 --initial-cluster m10=10.0.0.2:1,m1=10.0.0.1:2380 --pod-routes");
-    assert_eq!((ports(&master), programs(&master).len(), modules(&master).len()), (vec![6443, 2379, 2380], 1, 0));
+    assert_eq!((ports(&master), programs(&master).len(), modules(&master).len()), (vec![6443, 2379, 2380], 2, 0));
     assert_eq!((ports(&agent("")), modules(&agent("")).len()), (vec![10250, 10256, 53], 2));
     let bare = agent("--service-proxy none --runtime process --port 1");
     assert_eq!((ports(&bare), programs(&bare).len(), modules(&bare).len()), (vec![1], 0, 0));
+}
+
+#[test]
+fn a_master_must_have_nft_once_it_is_known_to_need_a_tunnel() {
+    let line = "--name m1 --data-dir d --pki-dir p --initial-cluster m1=10.0.0.11:2380 --masters 10.0.0.11:6443";
+    for (flags, expected) in [
+        ("", ""),
+        ("--pod-routes --masters 10.0.0.12:6443", "warning [programs]: nft is missing"),
+        ("--pod-routes --masters 10.0.1.12:6443", "error [programs]: nft is missing"),
+        ("--pod-routes --pod-network-encryption", "error [programs]: nft is missing"),
+        ("--pod-routes --pod-network-vxlan", "error [programs]: nft is missing"),
+    ] {
+        let master = Service::new("server", &format!("{line} {flags}"));
+        let missing_programs = programs(&master).into_iter().filter(|(name, _)| *name == "nft").collect();
+        let facts = Facts { missing_programs, addresses: vec!["10.0.0.11/24".parse().unwrap()], ..Facts::default() };
+        let said: String = judge(&master, &facts).findings.iter().map(Finding::to_string).collect();
+        assert!(said.starts_with(expected) && said.is_empty() == expected.is_empty(), "{flags}: {said}");
+    }
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub fn options(config: &MasterConfig, data_dir: &Path, pki_dir: &Path, faults: F
 pub fn add_record(options: &mut Options, configurator: &Configurator) {
     let (record, notices) = (configurator.records(), configurator.notices());
     options.notices = Arc::new(move || notices.borrow().clone());
-    options.installation = Installation::Init;
+    (options.installation, options.cluster_flags) = (Installation::Init, configurator.running());
     options.machines = Arc::new(move || {
         let record = record.borrow();
         // The kubelets of an imported cluster are not in the record.

@@ -39,8 +39,7 @@ fn document(file: &Path) -> Value {
 
 fn digest(mut value: Value) -> String {
     value.sort_all_objects();
-    let start = Sha256::digest(value.to_string()).iter().take(8).fold(0, |all, byte| all << 8 | u64::from(*byte));
-    format!("digest {start:016x}")
+    format!("digest {:.16x}", Sha256::digest(value.to_string()))
 }
 
 #[cfg(test)]
@@ -56,6 +55,7 @@ mod tests {
         };
         let yaml = |text| of_yaml(Some(&write("a.yaml", text)));
         assert_eq!(yaml("a: 1\nb: [x]\n"), yaml("# a comment\nb:\n- x\na: 1\n"));
+        assert_eq!(yaml("a: 1\n"), "digest 015abd7f5cc57a2d");
         assert_ne!(yaml("a: 1\nb: [x]\n"), yaml("a: 2\nb: [x]\n"));
 
         let main = write("admission.yaml", "plugins: [{name: PodSecurity, path: pods.yaml}]");

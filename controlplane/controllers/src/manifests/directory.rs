@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use keelstone_env::{Disk, Env, OpenMode};
+use keelstone_env::{Disk, Env};
 use keelstone_machinery::{codec::decode_manifests, meta};
 use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
@@ -43,13 +43,13 @@ fn is_manifest(path: &Path) -> bool {
 }
 
 fn read_file(disk: &dyn Disk, path: &Path, bytes_left: &mut usize) -> io::Result<Arc<[u8]>> {
-    let file = disk.open(path, OpenMode::Read)?;
-    let Some(length) = usize::try_from(file.len()?).ok().filter(|length| *length <= *bytes_left) else {
-        return Err(io::Error::other(format!("all manifests together may have {} MiB", MANIFEST_BYTES_MAX >> 20)));
-    };
-    let mut content = vec![0; length];
-    file.read_exact_at(&mut content, 0)?;
-    *bytes_left -= length;
+    let content = disk.read_at_most(path, *bytes_left).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => {
+            io::Error::other(format!("all manifests together may have {} MiB", MANIFEST_BYTES_MAX >> 20))
+        }
+        _ => error,
+    })?;
+    *bytes_left -= content.len();
     Ok(content.into())
 }
 
@@ -79,12 +79,13 @@ fn digest(files: &Files) -> String {
         Value::sort_all_objects(&mut object);
         hash.update(object.to_string());
     }
-    let start = hash.finalize().iter().take(8).fold(0, |all, byte| all << 8 | u64::from(*byte));
-    format!("digest {start:016x}")
+    format!("digest {:.16x}", hash.finalize())
 }
 
 #[cfg(test)]
 mod tests {
+    use keelstone_env::OpenMode;
+
     use super::*;
 
     fn write(directory: &Path, name: &str, content: &[u8]) {

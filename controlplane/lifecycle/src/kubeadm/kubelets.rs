@@ -184,7 +184,7 @@ impl Record {
     }
 
     fn is_free_for(&self, name: &str, address: &IpAddr) -> bool {
-        let plan = &self.settings.plan;
+        let plan = self.plan_in_effect();
         let of_balancers = plan.load_balancer_range.iter().flat_map(|all| all.split(','));
         !(address.is_loopback()
             || address.is_unspecified()

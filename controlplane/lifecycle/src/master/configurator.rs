@@ -1,8 +1,13 @@
 //! The task that takes edits from a master's configuration file into the record, and decides when the master restarts.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
-use keelstone_env::Env;
+use keelstone_env::{Disk, Env};
 use tokio::{
     sync::watch,
     time::{sleep, Instant},
@@ -10,7 +15,7 @@ use tokio::{
 
 use super::{upgrade, MasterKeys};
 use crate::{
-    config::{ClusterConfig, Section},
+    config::{ClusterConfig, Section, FILE_BYTES_MAX},
     pki::Pki,
     record::{
         config::{Edits, Releases},
@@ -71,6 +76,14 @@ fn submitted(pki: &Pki) -> Option<Section> {
     serde_json::from_str(&pki.read(SUBMITTED).ok()?).ok()
 }
 
+/// A missing file is an empty one.
+fn content(disk: &dyn Disk, file: &Path) -> Result<Vec<u8>, String> {
+    match disk.read_at_most(file, FILE_BYTES_MAX) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| format!("{}: {error}", file.display())),
+    }
+}
+
 pub struct Configurator {
     env: Env,
     keys: MasterKeys,
@@ -98,6 +111,12 @@ impl Configurator {
     /// The newest record that the master has seen.
     pub fn records(&self) -> watch::Receiver<Record> {
         self.records.clone()
+    }
+
+    /// The cluster's flags with which the master runs, for `keelstone status`. A key that only resets a flag has no words, so
+    /// each key is named.
+    pub fn running(&self) -> Vec<String> {
+        self.options.running.iter().map(|(key, words)| format!("{key}: {}", words.join(" "))).collect()
     }
 
     /// What the administrator should know about the configuration and the upgrade, for `keelstone status`.
@@ -212,10 +231,7 @@ impl Configurator {
     async fn read_file(&mut self) -> Result<Section, String> {
         loop {
             let (disk, file) = (Arc::clone(self.env.disk()), self.options.file.clone());
-            let read = move || match file.filter(|file| disk.exists(file)) {
-                Some(file) => disk.read(&file).map_err(|error| format!("{}: {error}", file.display())),
-                None => Ok(Vec::new()),
-            };
+            let read = move || file.map_or(Ok(Vec::new()), |file| content(&*disk, &file));
             let (bytes, reader) = (self.env.offload_short(read).await?, Arc::clone(&self.options.reader));
             if let Some((_, parsed)) = self.parsed.as_ref().filter(|(known, _)| *known == bytes) {
                 return parsed.clone();
@@ -243,5 +259,22 @@ impl Configurator {
     fn show(&self, notices: Vec<String>) {
         let shown = self.notices.send_replace(notices.clone());
         notices.iter().filter(|notice| !shown.contains(notice)).for_each(|notice| tracing::info!("{notice}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_may_be_missing_but_not_too_large() {
+        let (env, dir) = (Env::os(), tempfile::tempdir().unwrap());
+        let (disk, file) = (&**env.disk(), dir.path().join("config.yaml"));
+        let length = || content(disk, &file).map(|bytes| bytes.len());
+        assert_eq!(length(), Ok(0));
+        disk.write_atomically(&file, &vec![b'#'; FILE_BYTES_MAX]).unwrap();
+        assert_eq!(length(), Ok(FILE_BYTES_MAX));
+        disk.write_atomically(&file, &vec![b'#'; FILE_BYTES_MAX + 1]).unwrap();
+        assert!(length().unwrap_err().ends_with("config.yaml: it is larger than 1048576 bytes"));
     }
 }

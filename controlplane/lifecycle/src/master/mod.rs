@@ -150,7 +150,7 @@ impl MasterKeys {
 
     /// Starts the join service, the task that follows the record and the one for nodes of kubeadm. `encryption` is the
     /// master's EncryptionConfiguration: the administrator may have changed it, and new masters and restores need it. Returns
-    /// the newest record that the master has seen.
+    /// the newest record that the master has seen. The other masters take such a master for one of 0.2.0.
     pub async fn start(
         self,
         env: &Env,
@@ -158,7 +158,7 @@ impl MasterKeys {
         backup_dir: Option<&Path>,
         encryption: Option<String>,
     ) -> Result<watch::Receiver<Record>, Error> {
-        Ok(self.start_tasks(env, master, backup_dir, encryption).await?.1)
+        Ok(self.start_tasks(env, master, backup_dir, encryption, false).await?.1)
     }
 
     /// As [`Self::start`], for a master that follows the cluster's configuration. The caller runs the result.
@@ -170,7 +170,7 @@ impl MasterKeys {
         encryption: Option<String>,
         options: ConfigOptions,
     ) -> Result<Configurator, Error> {
-        let (store, records) = self.clone().start_tasks(env, master, backup_dir, encryption).await?;
+        let (store, records) = self.clone().start_tasks(env, master, backup_dir, encryption, true).await?;
         Ok(Configurator::new(self, store, records, options))
     }
 
@@ -180,6 +180,7 @@ impl MasterKeys {
         master: &Master,
         backup_dir: Option<&Path>,
         encryption: Option<String>,
+        follows_config: bool,
     ) -> Result<(Arc<RecordStore>, watch::Receiver<Record>), Error> {
         let everywhere: IpAddr =
             if self.machine.address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -197,8 +198,14 @@ impl MasterKeys {
         env.spawn(approver.run(master.api().bootstrap_token_switch()));
         let tunnels = self.tunnels.clone();
         tunnels.follow(records.clone());
-        let service =
-            JoinService { env: env.clone(), client, store: Arc::clone(&store), records: records.clone(), tunnels };
+        let service = JoinService {
+            env: env.clone(),
+            client,
+            store: Arc::clone(&store),
+            records: records.clone(),
+            tunnels,
+            follows_config,
+        };
         env.spawn(service.serve(listener, tls));
         let backup_keys = backup_dir.map(|dir| Pki::at(self.pki.env(), &dir.join(BACKUP_KEYS)));
         let follower = Follower {

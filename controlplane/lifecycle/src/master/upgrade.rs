@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use keelstone_env::Env;
+use keelstone_env::{bug::LifecycleBug, Env};
 use keelstone_machinery::meta::rfc3339_from_unix;
 
 use crate::{
@@ -29,6 +29,7 @@ fn judge(masters: &[Machine], answers: &[Result<Running, Error>]) -> Releases {
         match answer {
             Ok(running) if running.release == RELEASE => now = now.min(running.now_unix_s),
             Err(Error::Unavailable(_)) => silent.push(master.name.clone()),
+            _ if LifecycleBug::MiscountedMaster.is_planted() => {}
             // 0.2.0 does not understand the question.
             _ => others.push(master.name.clone()),
         }

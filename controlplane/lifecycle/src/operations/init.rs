@@ -97,8 +97,6 @@ async fn create_keys(host: &dyn Host, settings: &Settings, who: &Identity) -> Re
 fn check_unchanged(known: &Settings, new: &Settings) -> Result<(), Error> {
     let mut known = Settings { added_names: new.added_names.clone(), ..known.clone() };
     (known.plan.masters, known.plan.nodes, known.plan.masters_changed) = (new.plan.masters.clone(), Vec::new(), false);
-    // The cluster's settings may have turned it on since.
-    known.plan.ingress &= new.plan.ingress;
     match known == *new {
         true => Ok(()),
         false => Err(Error::Usage(

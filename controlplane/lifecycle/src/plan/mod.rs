@@ -13,7 +13,12 @@ use std::{
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-pub use self::{check::SERVICE_RANGE, ranges::Ranges};
+pub(crate) use self::check::check;
+pub use self::{
+    check::SERVICE_RANGE,
+    ranges::{dns_address_in, Ranges},
+};
+use crate::config::ClusterConfig;
 
 pub const MASTERS_MAX: usize = 7;
 /// The format of `machines.json`. A release that knows only version 1 would write units without the encryption.
@@ -234,6 +239,11 @@ impl Plan {
 /// # Errors
 /// The reason why the request cannot be met, in the user's words.
 pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String> {
+    join_with(known, request, &ClusterConfig::default())
+}
+
+/// As [`join`], for a cluster whose settings may override those of the plan.
+pub(crate) fn join_with(known: Option<Plan>, request: PlanRequest, config: &ClusterConfig) -> Result<Change, String> {
     let PlanRequest { masters, workers, replaced, removed, endpoint, cluster_cidr, .. } = request;
     let mut moved = Vec::new();
     let mut plan = match known.clone() {
@@ -276,7 +286,7 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
     moved.extend(plan.take_workers(workers, &request.taken_ranges)?);
     let mut returning: Vec<String> = plan.workers().into_iter().map(|worker| worker.name).collect();
     returning.retain(|name| plan.removed_workers.remove(name));
-    check::check(&plan, known.as_ref())?;
+    check(&config.applied_to(&plan), known.as_ref().map(|known| config.applied_to(known)).as_ref())?;
     let before = known.as_ref().unwrap_or(&plan).machines();
     let mut arriving = plan.machines();
     arriving.retain(|machine| known.is_some() && (!before.contains(machine) || replaced.contains(&machine.name)));

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
+use keelstone_apiserver::constants::DNS_ADDRESS_INDEX;
 use serde::{Deserialize, Serialize};
 
 use super::{text, Plan, Worker, NODE_PREFIX_V4, NODE_PREFIX_V6, SERVICE_RANGE};
@@ -11,7 +12,6 @@ use super::{text, Plan, Worker, NODE_PREFIX_V4, NODE_PREFIX_V6, SERVICE_RANGE};
 const SERVICE_PREFIX_V4_MAX: u8 = 27;
 const SERVICE_PREFIX_V4_MIN: u8 = 12;
 const SERVICE_PREFIX_V6_MAX: u8 = 123;
-const DNS_INDEX: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Cidr(#[serde(with = "text")] IpNet);
@@ -55,6 +55,12 @@ impl Ranges {
     }
 }
 
+/// The address of cluster DNS in a range of Services; kubeadm tells the kubelet the same.
+pub fn dns_address_in(services: IpNet) -> Option<IpAddr> {
+    // The hosts of an IPv6 range include the network's own address.
+    services.hosts().filter(|host| *host != services.network()).nth(DNS_ADDRESS_INDEX as usize)
+}
+
 impl Plan {
     pub fn service_cidrs(&self) -> Vec<IpNet> {
         let chosen = self.ranges.services.iter().map(|range| range.0);
@@ -87,7 +93,7 @@ impl Plan {
     }
 
     pub fn dns_address(&self) -> Option<IpAddr> {
-        self.service_cidrs().first()?.hosts().nth(DNS_INDEX - 1)
+        dns_address_in(*self.service_cidrs().first()?)
     }
 
     /// Refuses a second family that has no range for each worker.
@@ -135,6 +141,7 @@ mod tests {
         let plan = Plan::parse(&plan("172.30.0.9/24", "", 1).unwrap().to_json()).unwrap();
         let addresses = [plan.chosen_api_service_address(), plan.dns_address()].map(|one| one.unwrap().to_string());
         assert_eq!(addresses, ["172.30.0.1", "172.30.0.10"]);
+        assert_eq!(dns_address_in("fd00::/112".parse().unwrap()), "fd00::a".parse().ok());
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_env::Random;
 
-use super::{Issued, Record};
+use super::{Issued, Record, Settings};
 use crate::{pki::Authority, plan::Machine, refuse, Error, Role};
 
 /// The valid certificates of one worker. It gets no more until some have expired, or the CA is rotated.
@@ -31,7 +31,7 @@ impl Record {
         now: i64,
     ) -> Result<BTreeMap<String, String>, Error> {
         let mut signed = BTreeMap::new();
-        for subject in self.settings.subjects(worker, Role::Worker) {
+        for subject in self.settings_for(&worker.name).subjects(worker, Role::Worker) {
             let Some(request) = requests.get(&subject.file) else { continue };
             // An earlier release may have admitted the worker under a name that is refused now.
             self.check_names(worker, Role::Worker, Some(worker.address))?;
@@ -104,12 +104,13 @@ impl Record {
     }
 
     fn forget_certificates(&mut self, now: i64) {
-        let (plan, keys) = (&self.settings.plan, &self.keys);
+        let settings = Settings { plan: self.plan_in_effect(), ..self.settings.clone() };
+        let (plan, keys) = (&settings.plan, &self.keys);
         let masters = plan.masters.iter().map(|master| (master, Role::Master));
         for (machine, role) in masters.chain(plan.nodes.iter().map(|worker| (&worker.machine, Role::Worker))) {
             let Some(known) = self.machines.get_mut(&machine.name) else { continue };
             known.certificates.retain(|issued| keys.trusts(issued));
-            let kept = RENEWALS_KEPT * self.settings.subjects(machine, role).len();
+            let kept = RENEWALS_KEPT * settings.subjects(machine, role).len();
             let forgotten = forget_expired(&mut known.certificates, kept, now);
             known.unlisted_until_unix_s = known.unlisted_until_unix_s.max(forgotten);
         }

@@ -4,12 +4,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use keelstone_env::bug::LifecycleBug;
 use serde::{Deserialize, Serialize};
 
 use super::Record;
 use crate::{
-    config::{self, minor_release, ClusterConfig, Section, FINALIZE_UPGRADE, INGRESS, LOAD_BALANCER_RANGE, RELEASE},
-    plan::{self, PlanRequest},
+    config::{self, minor_release, values, ClusterConfig, Section, FINALIZE_UPGRADE, RELEASE},
+    plan::{self, Plan},
     refuse, Error, Role,
 };
 
@@ -61,6 +62,11 @@ impl Record {
         ClusterConfig { finalized, flags: defaults.into_iter().chain(flags).collect() }
     }
 
+    /// `settings.plan` keeps the flags of `init` and `machines`, which hold again when a key is removed.
+    pub(crate) fn plan_in_effect(&self) -> Plan {
+        self.config().applied_to(&self.settings.plan)
+    }
+
     pub(crate) fn config_for_workers(&self) -> ClusterConfig {
         let all = self.config();
         ClusterConfig { flags: all.flags_of(Role::Worker), ..all }
@@ -70,6 +76,8 @@ impl Record {
     /// file undoes nothing. A master's first file may be an old copy, and only adds keys.
     pub(crate) fn edits(&self, submitted: Option<&Section>, file: &Section) -> Edits {
         let is_edited = |key: &String| match submitted {
+            _ if LifecycleBug::OutdatedFile.is_planted() => true,
+            _ if LifecycleBug::LastingKey.is_planted() && !file.contains_key(key) => false,
             Some(submitted) => submitted.get(key) != file.get(key),
             None => !self.configuration.flags.contains_key(key),
         };
@@ -85,34 +93,35 @@ impl Record {
             changed.finalize(&values(words), releases).map_err(|why| named(FINALIZE_UPGRADE, why))?;
         }
         for (key, words) in edits.iter().filter(|(key, _)| *key != FINALIZE_UPGRADE) {
-            changed.set(key, words.as_deref()).map_err(|why| named(key, why))?;
+            match changed.with_key(key, words.as_deref()) {
+                Ok(next) => changed = next,
+                Err(_) if LifecycleBug::PartialEdit.is_planted() && changed != *self => break,
+                Err(why) => return Err(named(key, why)),
+            }
         }
         *self = changed;
         Ok(())
     }
 
-    fn set(&mut self, key: &str, words: Option<&[String]>) -> Result<(), Error> {
-        let Some(words) = words else {
-            self.configuration.flags.remove(key);
-            return Ok(());
+    /// The record with this value of a key, or without the key.
+    fn with_key(&self, key: &str, words: Option<&[String]>) -> Result<Self, Error> {
+        let mut changed = self.clone();
+        let flags = &mut changed.configuration.flags;
+        match words {
+            None => flags.remove(key),
+            Some(_) if self.configuration.finalized.is_none() && !LifecycleBug::EarlySettings.is_planted() => {
+                return refuse(format!(
+                    "the cluster can still go back to a release without this section: add `{FINALIZE_UPGRADE}: \
+                     {RELEASE}` to it"
+                ))
+            }
+            Some(words) => flags.insert(key.to_owned(), words.to_vec()),
         };
-        if self.configuration.finalized.is_none() {
-            return refuse(format!(
-                "the cluster can still go back to a release without this section: add `{FINALIZE_UPGRADE}: {RELEASE}` to it"
-            ));
+        if !serde_json::to_vec(flags).is_ok_and(|json| json.len() <= CONFIG_BYTES_MAX) {
+            return refuse(format!("the section would be larger than {CONFIG_BYTES_MAX} bytes: remove some entries"));
         }
-        if key == INGRESS {
-            self.settings.plan.ingress = !words.is_empty();
-        }
-        if key == LOAD_BALANCER_RANGE && !words.is_empty() {
-            let request = PlanRequest { load_balancer_range: Some(values(words)), ..PlanRequest::default() };
-            plan::join(Some(self.settings.plan.clone()), request).map_err(Error::Refused)?;
-        }
-        self.configuration.flags.insert(key.to_owned(), words.to_vec());
-        match serde_json::to_vec(&self.configuration.flags).is_ok_and(|json| json.len() <= CONFIG_BYTES_MAX) {
-            true => Ok(()),
-            false => refuse(format!("the section would be larger than {CONFIG_BYTES_MAX} bytes: remove some entries")),
-        }
+        plan::check(&changed.plan_in_effect(), Some(&self.plan_in_effect())).map_err(Error::Refused)?;
+        Ok(changed)
     }
 
     /// The key may stay in the file: it names a release, so it does not finalize the next upgrade.
@@ -176,17 +185,12 @@ impl Record {
     }
 }
 
-/// The values in the words `--flag=value`, joined by commas.
-fn values(words: &[String]) -> String {
-    words.iter().filter_map(|word| Some(word.split_once('=')?.1)).collect::<Vec<_>>().join(",")
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::record::tests::{admit, founded, now};
+    use crate::record::tests::{admit, caller, founded, now, who};
 
     const WINDOW: Duration = Duration::from_secs(100);
 
@@ -233,6 +237,50 @@ mod tests {
             assert!(refusal.starts_with(said) && record == before, "{refusal}");
         }
         edit(&mut record, &format!("dns-hosts={}", "a".repeat(fits)), None).unwrap();
+    }
+
+    fn remove(record: &mut Record, key: &str) -> Result<(), String> {
+        record.configure(&Edits::from([(key.to_owned(), None)]), None).map_err(|why| why.to_string())
+    }
+
+    #[test]
+    fn workers_serve_ingresses_as_the_key_says_and_without_it_as_init_said() {
+        for (of_init, of_key) in [(false, true), (true, false), (true, true)] {
+            let mut record = founded();
+            admit(&mut record, "w1=10.0.0.21");
+            record.settings.plan.ingress = of_init;
+            let (founding, serves) =
+                (record.settings.clone(), |record: &Record| record.settings_for("w1").plan.ingress);
+            let words = Vec::from_iter(of_key.then(|| "--ingress".to_owned()));
+            record.configure(&Edits::from([("ingress".to_owned(), Some(words))]), None).unwrap();
+            assert_eq!(serves(&record), of_key);
+            assert_eq!(record.settings, founding, "a repeated `init` compares its flags with these");
+            remove(&mut record, "ingress").unwrap();
+            assert_eq!(serves(&record), of_init);
+        }
+    }
+
+    #[test]
+    fn no_machine_has_an_address_of_the_load_balancer_range_that_is_in_effect() {
+        let mut record = founded();
+        record.settings.plan.load_balancer_range = Some("10.0.0.64/27".into());
+        edit(&mut record, "load-balancer-range=10.0.0.128/27", None).unwrap();
+        let inside = who("w1=10.0.0.130");
+        let joined = record.admit(&inside, &caller(Some("worker"), inside.machine.address, now()));
+        assert!(joined.unwrap_err().to_string().contains("is in --load-balancer-range 10.0.0.128/27"));
+
+        admit(&mut record, "w1=10.0.0.70");
+        assert!(remove(&mut record, "load-balancer-range").unwrap_err().contains("w1 (10.0.0.70) is in"));
+        record.remove("w1", now()).unwrap();
+        remove(&mut record, "load-balancer-range").unwrap();
+        admit(&mut record, "w1=10.0.0.130");
+    }
+
+    #[test]
+    fn a_masters_unit_keeps_the_range_to_which_a_removed_key_returns() {
+        let mut record = founded();
+        edit(&mut record, "load-balancer-range=10.0.0.128/27", None).unwrap();
+        assert_eq!(record.settings_for("m1").plan.load_balancer_range, None);
     }
 
     #[test]

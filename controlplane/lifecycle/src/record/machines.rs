@@ -136,7 +136,8 @@ impl Record {
     }
 
     pub(super) fn change_plan(&mut self, request: PlanRequest) -> Result<(), Error> {
-        let mut plan = plan::join(Some(self.settings.plan.clone()), request).map_err(Error::Refused)?.plan;
+        let change = plan::join_with(Some(self.settings.plan.clone()), request, &self.config());
+        let mut plan = change.map_err(Error::Refused)?.plan;
         // Certificates are revoked here, and no master founds a cluster: these lists would only grow.
         (plan.removed_workers, plan.joining) = Default::default();
         self.settings.plan = plan;

@@ -165,6 +165,8 @@ impl Record {
     pub(crate) fn settings_for(&self, name: &str) -> Settings {
         let mut settings = Settings { added_names: BTreeSet::new(), ..self.settings.clone() };
         settings.plan.nodes.retain(|worker| worker.machine.name == name);
+        // Ingress is no flag of a process. A unit must not get the other settings, or it would keep them when they are removed.
+        settings.plan.ingress = self.config().applied_to(&settings.plan).ingress;
         settings
     }
 }

@@ -17,7 +17,7 @@ use tokio::{
     time::{timeout, Instant},
 };
 
-use super::{belongs_to, CONNECTED, IDLE_CONNECTIONS, OPEN_TIME_MAX, REFUSED, USABLE_TIME};
+use super::{owner_of, CONNECTED, IDLE_CONNECTIONS, OPEN_TIME_MAX, REFUSED, USABLE_TIME};
 use crate::{
     pki::{subjects, Authority},
     protocol,
@@ -113,13 +113,17 @@ impl Tunnels {
 
     /// The worker whose tunnel leads to this address. A machine that was removed gets nothing, even if its name is in use again.
     fn owner(&self, address: IpAddr) -> Option<String> {
-        let (record, mut lines) = (self.0.records.get()?.borrow(), self.lines());
-        let (name, line) = lines.iter().find(|(name, _)| belongs_to(&record.settings.plan, name, address))?;
-        let (name, is_current) = (name.clone(), record.knows(&line.who));
-        if !is_current {
-            lines.remove(&name);
+        if self.lines().is_empty() {
+            return None;
         }
-        is_current.then_some(name)
+        let record = self.0.records.get()?.borrow();
+        let name = owner_of(&record.settings.plan, address)?;
+        let mut lines = self.lines();
+        if !record.knows(&lines.get(name)?.who) {
+            lines.remove(name);
+            return None;
+        }
+        Some(name.to_owned())
     }
 
     async fn open(&self, worker: &str, target: SocketAddr) -> io::Result<BoxedIo> {

@@ -19,7 +19,7 @@ mod worker;
 use std::{net::IpAddr, time::Duration};
 
 pub(crate) use self::{master::Tunnels, worker::keep_tunnels};
-use crate::plan::Plan;
+use crate::plan::{Plan, Worker};
 
 /// The idle connections that a worker keeps to each master. More calls at once wait for their replacements.
 const IDLE_CONNECTIONS: usize = 4;
@@ -37,10 +37,12 @@ const CONNECTED: u8 = 0;
 const REFUSED: u8 = 1;
 const FAILED: u8 = 2;
 
-/// Whether the address is that of the worker or of one of its pods. A master's address is nobody else's, also if a worker
-/// runs on that machine.
-fn belongs_to(plan: &Plan, worker: &str, address: IpAddr) -> bool {
-    let Ok(worker) = plan.worker(worker) else { return false };
-    let is_own = worker.machine.address == address && plan.masters.iter().all(|master| master.address != address);
-    is_own || plan.pod_cidrs(worker).iter().any(|range| range.contains(&address))
+/// The worker that has this address, or whose pods have it. A master's address is nobody else's, also if a worker runs on that
+/// machine.
+fn owner_of(plan: &Plan, address: IpAddr) -> Option<&str> {
+    let is_of_master = plan.masters.iter().any(|master| master.address == address);
+    let has_it = |worker: &&Worker| {
+        worker.machine.address == address || plan.pod_cidrs(worker).iter().any(|range| range.contains(&address))
+    };
+    plan.nodes.iter().find(has_it).filter(|_| !is_of_master).map(|worker| worker.machine.name.as_str())
 }

@@ -3,25 +3,36 @@
 use std::{
     io::{self, ErrorKind},
     sync::Arc,
+    time::Duration,
 };
 
 use async_trait::async_trait;
-use keelstone_env::{BoxedIo, Env, Listener, Net};
+use futures::future::BoxFuture;
+use keelstone_env::{
+    BoxedIo, ClientTls, Env, Listener, Net, Offload, Random, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream,
+    WallClock,
+};
 use tokio::{
     io::{duplex, AsyncReadExt, AsyncWriteExt},
     sync::{oneshot, watch, Semaphore},
     time::{sleep, Instant},
 };
 
-use super::{master::PARKED_MAX, worker::Link, Tunnels, CONNECTED, FAILED, OPEN_TIME_MAX, USABLE_TIME};
+use super::{
+    keep_tunnels,
+    master::PARKED_MAX,
+    worker::{Link, CONNECTIONS_MAX},
+    Tunnels, CONNECTED, FAILED, OPEN_TIME_MAX, USABLE_TIME,
+};
 use crate::{
-    protocol::{self, View},
+    pki::subjects::MASTERS_GROUP,
+    protocol::{self, Call, View, CALL_BYTES_MAX},
     record::{
         tests::{admit, founded, now, who},
         Record,
     },
     worker::Known,
-    Error, Identity,
+    Error, Identity, JOIN_PORT,
 };
 
 const CLOSED_PORT: u16 = 1;
@@ -42,6 +53,73 @@ impl Net for Naming {
 
     async fn bind(&self, _: &str) -> io::Result<Box<dyn Listener>> {
         Err(ErrorKind::Unsupported.into())
+    }
+}
+
+/// A worker's world, in which a master's join service cannot dial it. Thousands of real handshakes would take seconds.
+#[derive(Clone)]
+struct BehindNat(Tunnels);
+
+impl BehindNat {
+    fn env(self) -> Env {
+        let (all, disk) = (Arc::new(self), Arc::clone(Env::os().disk()));
+        Env::from_parts(all.clone(), all.clone(), all.clone(), disk, all.clone(), all)
+    }
+}
+
+#[async_trait]
+impl Net for BehindNat {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
+        if port != JOIN_PORT {
+            return Naming("w1").connect(host, port).await;
+        }
+        let ((near, far), tunnels) = (duplex(1_000), self.0.clone());
+        Env::os().spawn(async move {
+            let mut io: BoxedIo = Box::new(far);
+            match protocol::receive(&mut io, CALL_BYTES_MAX).await.unwrap() {
+                Call::Tunnel { who } => tunnels.park(who, io, Instant::now()),
+                _ => protocol::send(&mut io, &Ok::<_, Error>(false)).await.unwrap(),
+            }
+        });
+        Ok(Box::new(near))
+    }
+
+    async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {
+        Naming("w1").bind(address).await
+    }
+}
+
+impl Tls for BehindNat {
+    fn server(&self, _: &ServerTls) -> io::Result<Arc<dyn TlsAcceptor>> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn client(&self, _: &ClientTls) -> io::Result<Arc<dyn TlsConnector>> {
+        Ok(Arc::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl TlsConnector for BehindNat {
+    async fn connect(&self, io: BoxedIo, _: &str) -> io::Result<TlsStream> {
+        let master = keelstone_env::Identity { organizations: vec![MASTERS_GROUP.into()], ..Default::default() };
+        Ok(TlsStream { io, peer: Some(master), alpn: None })
+    }
+}
+
+impl WallClock for BehindNat {
+    fn since_unix_epoch(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+impl Random for BehindNat {
+    fn fill(&self, _: &mut [u8]) {}
+}
+
+impl Offload for BehindNat {
+    fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        Box::pin(async { work() })
     }
 }
 
@@ -69,9 +147,12 @@ impl Site {
         Box::new(far)
     }
 
+    fn known(&self) -> Known {
+        Known { who: self.hidden.clone(), view: View::of(&self.records.borrow(), "w1"), config: Default::default() }
+    }
+
     fn serve(&self, io: BoxedIo) {
-        let (env, view) = (Env::os().with_net(Arc::new(Naming("w1"))), View::of(&self.records.borrow(), "w1"));
-        let known = watch::channel(Known { who: self.hidden.clone(), view, config: Default::default() }).1;
+        let (env, known) = (Env::os().with_net(Arc::new(Naming("w1"))), watch::channel(self.known()).1);
         let link = Link { env, master: [127, 0, 0, 1].into(), known, seats: Arc::new(Semaphore::new(1)) };
         Env::os().spawn(async move { link.serve(io, oneshot::channel().0).await });
     }
@@ -160,4 +241,22 @@ async fn a_master_keeps_only_so_many_connections_of_a_worker() {
     let site = Site::new();
     let mut ends: Vec<BoxedIo> = (0..=PARKED_MAX).map(|_| site.park()).collect();
     assert!(ends[0].write_u8(0).await.is_err() && ends[1].write_u8(0).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_beyond_the_workers_connections_waits_for_another_to_end_and_then_fails() {
+    let site = Site::new();
+    let (known, worker) = (watch::Sender::new(site.known()), BehindNat(site.tunnels.clone()).env());
+    worker.spawn(keep_tunnels(worker.clone(), known.subscribe(), 10_250));
+    sleep(Duration::from_secs(1)).await;
+    let (master, mut calls) = (site.tunnels.env(&Env::os().with_net(Arc::new(Naming("direct")))), Vec::new());
+    for _ in 0..CONNECTIONS_MAX {
+        calls.push(master.net().connect("10.88.1.7", 80).await.unwrap());
+    }
+    assert_eq!(site.call("10.88.1.7", 80).await, Err(ErrorKind::HostUnreachable));
+    let end_one = async {
+        sleep(OPEN_TIME_MAX / 2).await;
+        calls.pop();
+    };
+    assert_eq!(tokio::join!(biased; site.call("10.88.1.7", 80), end_one).0.as_deref(), Ok("w1 10.88.1.7"));
 }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use keelstone_env::{BoxedIo, Env};
+use keelstone_env::{bug::LifecycleBug, BoxedIo, Env};
 use tokio::{
     io::{copy_bidirectional, AsyncWriteExt},
     sync::{oneshot, watch, Semaphore},
@@ -17,7 +17,7 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{belongs_to, CONNECTED, FAILED, IDLE_CONNECTIONS, IDLE_TIME_MAX, OPEN_TIME_MAX, REFUSED, REPLACE_AFTER};
+use super::{owner_of, CONNECTED, FAILED, IDLE_CONNECTIONS, IDLE_TIME_MAX, OPEN_TIME_MAX, REFUSED, REPLACE_AFTER};
 use crate::{
     protocol::{self, Call, CALL_BYTES_MAX},
     worker::Known,
@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The connections of all masters to one worker, idle or in use. At the limit, masters' calls wait and then fail.
-const CONNECTIONS_MAX: usize = 2_048;
+pub(super) const CONNECTIONS_MAX: usize = 2_048;
 /// How often a master is asked again whether it can dial this worker, and how soon if it has not answered.
 const ASK_INTERVAL: Duration = Duration::from_secs(120);
 const ASK_RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -40,6 +40,9 @@ pub(crate) async fn keep_tunnels(env: Env, mut known: watch::Receiver<Known>, po
         for master in masters {
             let link = || Link { env: env.clone(), master, known: known.clone(), seats: Arc::clone(&seats) };
             links.entry(master).or_insert_with(|| AbortOnDropHandle::new(env.spawn(link().keep(port))));
+        }
+        if LifecycleBug::FixedTunnels.is_planted() {
+            return std::future::pending().await;
         }
         if known.changed().await.is_err() {
             return;
@@ -122,7 +125,7 @@ impl Link {
     async fn dial(&self, target: SocketAddr) -> io::Result<BoxedIo> {
         let is_own = {
             let known = self.known.borrow();
-            belongs_to(&known.view.settings.plan, &known.who.machine.name, target.ip())
+            owner_of(&known.view.settings.plan, target.ip()) == Some(&known.who.machine.name)
         };
         if !is_own {
             return Err(io::Error::other(format!("{target} is neither this worker nor one of its pods")));

@@ -54,7 +54,8 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
     if is_new && !Network::is_same_for(&name, &kit.settings.plan, &settings.plan) {
         let why = match admitted_by {
             Some(_) => {
-                "the cluster has settings from a later run of `keelstone machines`, or its CAs have been rotated"
+                "the cluster has settings from a later run of `keelstone machines` or from the key `cluster.ingress`, or \
+                 its CAs have been rotated"
             }
             None => "no master answers; install the masters first",
         };
