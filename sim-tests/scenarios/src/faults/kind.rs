@@ -97,6 +97,9 @@ kinds! {
         WrongSetting "wrong_setting",
         NoWrites "no_writes",
         Months "months",
+        ChangeSettings "change_settings",
+        Upgrade "upgrade",
+        Finalize "finalize",
     }
 }
 

@@ -13,7 +13,7 @@ use keelstone_checkers::{
 use keelstone_client::{
     Client, ClientResult, DeleteOptions, DynamicObject, ListOptions, Object, TcpOptions, TcpTransport,
 };
-use keelstone_lifecycle::{layout::ENCRYPTION, plan::API_PORT, Role};
+use keelstone_lifecycle::{config::KEYS, layout::ENCRYPTION, plan::API_PORT, Role};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_status::{ClusterStatus, Health, Problem, Reason};
 use serde_json::Value;
@@ -41,7 +41,8 @@ impl Operator {
         self.end_faults().await;
         self.silence_user().await;
         self.follow_advice().await?;
-        self.eventually(LIVENESS_TIME_MAX, async || self.check_settings()).await?;
+        self.await_settings().await?;
+        self.eventually(LIVENESS_TIME_MAX, async || self.check_upgrade().await).await?;
         let found = self.read_objects().await?;
         {
             let ledger = self.ledger.borrow();
@@ -69,7 +70,7 @@ impl Operator {
     }
 
     /// `keelstone status`, with a kubeconfig that names these masters.
-    async fn status(&self, masters: &[Machine]) -> Result<ClusterStatus, String> {
+    pub async fn status(&self, masters: &[Machine]) -> Result<ClusterStatus, String> {
         let (env, tls) = (self.site.env(), self.fleet.admin()?);
         let server =
             |master: &Machine| TcpTransport::new(&env, TcpOptions::new(vec![master.at(API_PORT)]).tls(tls.clone()));
@@ -136,6 +137,9 @@ impl Operator {
     async fn act_on(&mut self, problem: &Problem) -> Checked {
         let (says, machines) = (|words: &str| problem.advice.contains(words), self.fleet.machines.clone());
         let named = machines.values().find(|machine| machine.name() == problem.master);
+        if says("Configure all") && KEYS.iter().any(|(key, _)| problem.message.contains(&format!("--{key} is"))) {
+            return Err(Violation::new(truthful::ADVICE, format!("the masters need no help with {problem:?}")));
+        }
         if says("df -h") {
             machines
                 .values()

@@ -45,6 +45,10 @@ pub struct State {
     pub unit: Option<Unit>,
     /// The administrator has changed a flag that must be the same on all masters.
     pub has_wrong_setting: bool,
+    /// Its master acts as one of the previous release.
+    pub has_previous_release: bool,
+    /// `--rollback-window`, if the administrator has shortened it.
+    pub rollback_window: Option<Duration>,
     /// The cluster's flags with which the service last started.
     pub flags: Section,
     /// Why the service last exited.

@@ -2,19 +2,23 @@
 
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use keelstone_access::authn::TokenKeys;
 use keelstone_apiserver::{ApiServerConfig, Encryption};
 use keelstone_backup::archive::RecorderOptions;
+use keelstone_checkers::Violation;
 use keelstone_controllers::{
     node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig, AccountKey, ControllersConfig,
 };
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{follow_files, unusable_file, Env};
 use keelstone_lifecycle::{
+    config::{ClusterConfig, Section, KEYS},
     layout::{BACKUP_DIR, ENCRYPTION},
     master::{ConfigOptions, MasterKeys},
     pki::Pki,
     plan::{API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT},
+    record::Record,
     recovery::Trial,
     Role,
 };
@@ -29,6 +33,7 @@ use super::{
     bucket::PREFIX,
     machine::{Machine, Unit},
     steps::settings::{config_file, own_section, JsonReader},
+    ROLLBACK,
 };
 
 /// The directory of the engine, in a master's data directory.
@@ -38,12 +43,17 @@ const ELECTION: Election =
     Election { lease_s: 6, renew_deadline: Duration::from_secs(4), retry_period: Duration::from_secs(2) };
 const NODE_GRACE: Duration = Duration::from_secs(15);
 const POD_TOLERATION_S: i64 = 3;
+/// Longer than any life cycle, with its jumps of the clocks.
+const ROLLBACK_WINDOW: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 /// How often a master looks whether it should hold the virtual IP.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(500);
 
 pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     let (env, site) = (machine.env(), &machine.site);
-    let keys = MasterKeys::installed(&env)?;
+    let (mut keys, is_previous) = (MasterKeys::installed(&env)?, machine.state().has_previous_release);
+    if is_previous && keys.record.serial == 0 {
+        keys.record = without_configuration(&keys.record)?;
+    }
     keys.write_files(env.unix_time_s())?;
     let flags = keys.flags_at_start(&own_section(machine), &JsonReader);
     machine.state_mut().flags.clone_from(&flags);
@@ -61,10 +71,19 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     master.api().follow_token_keys(token_keys.clone());
     let offsite = Arc::new(offsite(machine, &keys, &master));
     (options.installation, options.pki_dir) = (Installation::Init, Some(keys.pki.dir().to_owned()));
-    let (backup, own) = (Some(Path::new(BACKUP_DIR)), Some(config_file()));
-    let own = ConfigOptions::new(own, Arc::new(JsonReader), flags, Duration::MAX);
-    let configurator = keys.start_configured(&env, &master, backup, Some(encryption), own).await?;
-    let records = configurator.records();
+    options.settings.extend(flags_by_key(&flags));
+    let (backup, encryption) = (Some(Path::new(BACKUP_DIR)), Some(encryption));
+    let (records, configured) = if is_previous {
+        let records = keys.start(&env, &master, backup, encryption).await?;
+        (records.clone(), expect_no_configuration(machine, records).left_future())
+    } else {
+        let window = machine.state().rollback_window.unwrap_or(ROLLBACK_WINDOW);
+        let own = ConfigOptions::new(Some(config_file()), Arc::new(JsonReader), flags, window);
+        let configurator = keys.start_configured(&env, &master, backup, encryption, own).await?;
+        let notices = configurator.notices();
+        (options.notices, options.cluster_flags) = (Arc::new(move || notices.borrow().clone()), configurator.running());
+        (configurator.records(), configurator.run().right_future())
+    };
     options.token_keys = Some(token_keys);
     options.machines = Arc::new(move || Some(records.borrow().machine_names()));
     let (uploads, clock) = (Arc::clone(&offsite), env.clone());
@@ -76,9 +95,30 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
         why = master.store().ended() => Err(why.into()),
         ended = site.members.follow(machine.name(), master.store(), &site.shared) => ended,
         () = offsite.run(std::future::pending()) => Ok(()),
-        () = configurator.run() => Ok(()),
+        () = configured => Ok(()),
         () = hold(machine, &master, unit.settings.virtual_ip) => Ok(()),
     }
+}
+
+/// As the previous release would have founded the cluster.
+fn without_configuration(record: &Record) -> serde_json::Result<Record> {
+    let mut fields: serde_json::Map<_, _> = serde_json::from_slice(&record.to_json())?;
+    fields.remove("configuration");
+    serde_json::from_value(fields.into())
+}
+
+/// A master of the previous release would drop it with its next write.
+async fn expect_no_configuration(machine: &Machine, mut records: watch::Receiver<Record>) {
+    if let Ok(record) = records.wait_for(|record| record.config() != ClusterConfig::default()).await {
+        let story = format!("{} runs the previous release, and the record has {:?}", machine.name(), record.config());
+        machine.site.shared.violated(Violation::new(ROLLBACK, story));
+    }
+    std::future::pending().await
+}
+
+/// The cluster's flags change nothing in a simulated master but the values that masters compare.
+fn flags_by_key(flags: &Section) -> impl Iterator<Item = (String, String)> + '_ {
+    KEYS.iter().map(|(key, _)| ((*key).to_owned(), flags.get(*key).map(|words| words.join(" ")).unwrap_or_default()))
 }
 
 fn config(machine: &Machine, unit: &Unit, keys: &MasterKeys) -> turmoil::Result<MasterConfig> {

@@ -38,6 +38,8 @@ use crate::{
 /// The invariants that only an operator can try, and that therefore have no checker of their own.
 pub const DECRYPTION: &str = "every object can be decrypted (23)";
 pub const RENEWAL: &str = "certificates are renewed (28)";
+pub const SETTINGS: &str = "machines run with the last accepted settings (30)";
+pub const ROLLBACK: &str = "an upgrade can be rolled back until it is finalized (31)";
 const COMMANDS: &str = "a repeated command succeeds";
 
 const MASTERS: [&str; 4] = ["m1", "m2", "m3", "m4"];

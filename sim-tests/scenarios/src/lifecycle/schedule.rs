@@ -20,8 +20,12 @@ const STEPS: usize = 3;
 const FAULTS_MS: u64 = 10_000;
 /// The amount of a step is the seed of its victim and its variant.
 const VARIANTS: u64 = 1_000_000;
-/// These are drawn twice as often: they show what earlier steps have left in the backups.
-const FREQUENT: [Step; 3] = [Step::RestoreDirectory, Step::RestoreBucket, Step::RotateKey];
+/// These are drawn twice as often: they show what earlier steps have left in the backups and in the masters' files.
+const FREQUENT: [Step; 4] = [Step::RestoreDirectory, Step::RestoreBucket, Step::RotateKey, Step::ChangeSettings];
+/// These have their places, and are not drawn.
+const PLACED: [Step; 3] = [Step::Found, Step::Upgrade, Step::Finalize];
+/// One of so many clusters is founded by the previous release. Their seeds are odd, because that has no tunnels for NAT.
+const UPGRADED_ONE_IN: u64 = 6;
 /// The steps of [`Step::Months`] that make three years.
 const MONTHS_STEPS: usize = 24;
 /// What the first year has besides, so that its traces have two years to go away.
@@ -34,6 +38,13 @@ pub fn plan(seed: u64, years: bool, bug: Option<LifecycleBug>) -> Plan {
     let mut knobs = Knobs::draw(&SeededRandom::derive(seed, "knobs"));
     (knobs.flush_bytes, knobs.flush_ms) = (knobs.flush_bytes.max(FLUSH_BYTES_MIN), knobs.flush_ms.max(FLUSH_MS_MIN));
     knobs.lifecycle = Some(Lifecycle { years, bug });
+    knobs.masters = match bug {
+        // A single master has nobody to disagree with.
+        Some(LifecycleBug::OutdatedFile | LifecycleBug::MiscountedMaster) => 3,
+        // So that masters join after the first worker.
+        Some(LifecycleBug::FixedTunnels) => 1,
+        _ => knobs.masters,
+    };
     let random = SeededRandom::derive(seed, "steps");
     let mut steps = vec![Step::Found];
     if years {
@@ -41,8 +52,12 @@ pub fn plan(seed: u64, years: bool, bug: Option<LifecycleBug>) -> Plan {
         steps.extend([Step::Months; MONTHS_STEPS - FIRST_YEAR.len()]);
     } else {
         let all = Kind::ALL.iter().filter_map(|kind| if let Kind::Step(step) = kind { Some(*step) } else { None });
-        let all: Vec<Step> = all.filter(|step| *step != Step::Found).chain(FREQUENT).collect();
-        steps.extend((0..STEPS).map(|_| all[random.below(all.len() as u64) as usize]));
+        let all: Vec<Step> = all.filter(|step| !PLACED.contains(step)).chain(FREQUENT).collect();
+        let draw = || all[random.below(all.len() as u64) as usize];
+        match seed % UPGRADED_ONE_IN {
+            1 => steps.extend([Step::Upgrade, draw(), Step::Finalize]),
+            _ => steps.extend((0..STEPS).map(|_| draw())),
+        }
     }
     let (mut faults, mut at_ms) = (Vec::new(), 0);
     for step in steps {

@@ -5,6 +5,7 @@ mod machines;
 mod restores;
 pub mod settings;
 mod troubles;
+mod upgrade;
 mod years;
 
 use std::{
@@ -33,8 +34,12 @@ pub struct Memory {
     /// How far a clock may have been ahead since the last mark.
     pub clocks_ahead: Duration,
     recovery_key: String,
-    /// The settings that the present step has edited. A later restore may undo them.
-    settings: Section,
+    /// The settings that the cluster must have after the present step's edits. A later restore may undo them.
+    settings: Option<Section>,
+    /// Those that hold for keys that no file sets.
+    default_settings: Section,
+    /// The previous release has founded the cluster, and the operator has not yet let the upgrade be finalized.
+    may_go_back: bool,
     /// Times of the present cluster to which it can be restored.
     marks: Vec<Mark>,
     last_restore: Option<Choice>,
@@ -54,7 +59,9 @@ impl Operator {
     pub async fn take(&mut self, step: Step, is_restore_ahead: bool) -> Checked {
         match step {
             Step::Found => {
+                self.choose_first_release();
                 self.found().await?;
+                self.memory.default_settings = self.settings_now().await?.flags;
                 // So that later steps meet a cluster that has settings.
                 if self.site.plan.seed.is_multiple_of(3) {
                     self.change_settings().await?;
@@ -64,10 +71,10 @@ impl Operator {
             Step::Leave => self.leave().await?,
             Step::RotateCertificates => self.rotate_certificates().await?,
             Step::RotateKey => self.rotate_key().await?,
-            Step::ChangeNames => {
-                self.change_names().await?;
-                self.change_settings().await?;
-            }
+            Step::ChangeNames => self.change_names().await?,
+            Step::ChangeSettings => self.change_settings().await?,
+            Step::Upgrade => self.upgrade().await?,
+            Step::Finalize => self.finalize().await?,
             Step::RestoreDirectory => self.restore_directory().await?,
             Step::RestoreBucket => self.restore_bucket().await?,
             Step::RestoreAgain => self.restore_again().await?,
@@ -80,7 +87,7 @@ impl Operator {
             Step::Months => self.months().await?,
         }
         self.checkpoint().await?;
-        self.memory.settings.clear();
+        self.memory.settings = None;
         if is_restore_ahead {
             self.mark().await;
         }
