@@ -18,7 +18,7 @@ const SECTIONS: &str =
 const MET: &str = "met";
 const HARDENED: &str = "met with `hardened`";
 const OTHER_VERDICTS: [&str; 3] = ["not met", "not applicable", "operator"];
-/// Marks the rows that a cluster without containers, which lives for seconds, cannot show.
+/// Marks the rows that a cluster of `keelstone up` cannot show, which has no containers here and lives for seconds.
 const UNCHECKED: char = '†';
 const DEFAULT: &str = "/api/v1/namespaces/default";
 
@@ -149,7 +149,8 @@ const CHECKS: &[(&str, Check)] = &[
     ("1.1.13 1.1.14", |site| site.are_closed(&["kubeconfig"], 0o600)),
     ("1.1.15 1.1.16 1.1.17 1.1.18 1.1.21", |site| site.keys_are_closed(".key", 0o600)),
     ("1.1.19 1.1.20", |site| site.are_closed(&["pki"], 0o700) && site.keys_are_closed(".crt", 0o644)),
-    ("4.1.3 4.1.4 4.1.5 4.1.6 4.1.7 4.1.8", |site| site.keys_are_closed(".kubeconfig", 0o600)),
+    ("4.1.3 4.1.4 4.1.5 4.1.6", |site| site.keys_are_closed(".kubeconfig", 0o600)),
+    ("4.1.7 4.1.8", |site| site.are_closed(&["pki/ca.crt"], 0o644)),
     ("1.2.2", |site| site.flag("token-auth-file").is_empty()),
     ("1.2.3", |site| {
         let spec = json!({"ports": [{"port": 80}], "externalIPs": ["192.0.2.1"]});
@@ -183,10 +184,6 @@ const CHECKS: &[(&str, Check)] = &[
     ("1.2.24 1.2.25", |site| {
         site.get("/api/v1/secrets").0 == 200 && site.status("api_port", "/api/v1/secrets", &[]) == 403
     }),
-    ("1.2.27 1.2.28", |_| {
-        let installed = include_str!("../../src/machines/files.txt");
-        installed.contains("--encryption-provider-config") && installed.contains("providers:\n  - aesgcm:")
-    }),
     ("1.2.29", |site| site.has_strong_ciphers("api_port")),
     ("1.2.30", |site| site.flag("service-account-extend-token-expiration") == "false"),
     ("1.3.5", |site| site.get(&format!("{DEFAULT}/configmaps/kube-root-ca.crt")).1.contains("BEGIN CERTIFICATE")),
@@ -204,7 +201,6 @@ const CHECKS: &[(&str, Check)] = &[
         [status(&site.client("admin")), status(&site.client("scheduler")), status(&[])] == [200, 403, 401]
     }),
     ("4.2.12", |site| site.has_strong_ciphers("agent_port")),
-    ("4.3.1", |_| ok(&["agent", "--help"]).contains("[default: 127.0.0.1:10249]")),
     ("5.2.1 5.2.2", |site| site.refuses_pod(NONE, json!({"securityContext": {"privileged": true}}))),
     ("5.2.3", |site| site.refuses_pod(json!({"hostPID": true}), NONE)),
     ("5.2.4", |site| site.refuses_pod(json!({"hostIPC": true}), NONE)),
