@@ -144,7 +144,7 @@ mod tests {
                 let (ours, theirs) = (all.write_keys(), newest.write_keys());
                 prop_assert_eq!(ours.of(&resource), theirs.of(&resource));
                 for writer in texts.iter().map(|text| parse(text)) {
-                    let (key, value) = writer.seal(env.random(), &resource, &json!({"metadata": {"name": "x"}}));
+                    let (key, value) = writer.try_seal(env.random(), &resource, &json!({"metadata": {"name": "x"}})).unwrap();
                     prop_assert!(all.check_stored(key.as_bytes(), &value).is_ok(), "{key} with {merged}");
                     let is_plain = writer.write_keys().of(&resource).is_none();
                     prop_assert_eq!(Encryption::default().check_stored(key.as_bytes(), &value).is_ok(), is_plain);

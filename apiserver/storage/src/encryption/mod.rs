@@ -141,7 +141,8 @@ impl Encryption {
     /// If that plugin is not available. One that is, and refuses, leaves the value unreadable.
     pub async fn fetch_key(&self, value: &[u8]) -> Result<(), String> {
         let Some((name, object)) = split_kms(value) else { return Ok(()) };
-        match self.kms_providers().into_iter().find(|(kms, _)| kms.name() == name) {
+        let uses = self.0.iter().flat_map(|rule| rule.keys.kms()).filter(|(kms, _)| kms.name() == name);
+        match uses.max_by_key(|(_, writes)| *writes) {
             Some((kms, writes)) => kms.fetch(object, writes).await,
             None => Ok(()),
         }
@@ -192,16 +193,27 @@ impl Encryption {
     /// The key and the value under which API servers with these rules store an object that has no resourceVersion. For
     /// tools that fill a store which does not run.
     ///
-    /// # Panics
-    /// If a KMS provider writes the resource, which needs an API server: see [`Encryption::has_kms`].
-    pub fn seal(&self, random: &dyn Random, resource: &GroupResource, object: &Value) -> (String, Bytes) {
+    /// # Errors
+    /// If a KMS provider writes the resource, and no API server in this process has reached its plugin.
+    pub fn try_seal(
+        &self,
+        random: &dyn Random,
+        resource: &GroupResource,
+        object: &Value,
+    ) -> Result<(String, Bytes), String> {
         let root = StorageConfig::new(resource.clone()).root();
         let key = match (meta::namespace(object), meta::name(object)) {
             ("", name) => format!("{root}{name}"),
             (namespace, name) => format!("{root}{namespace}/{name}"),
         };
-        let value = envelope::seal(self.keys(resource).as_deref(), random, &key, object);
-        (key, value.expect("only a KMS provider can fail to seal"))
+        envelope::seal(self.keys(resource).as_deref(), random, &key, object).map(|value| (key, value))
+    }
+
+    /// # Panics
+    /// Where [`Encryption::try_seal`] fails: any other provider might store the object in clear text.
+    #[deprecated(since = "0.3.0", note = "use `try_seal`, which does not panic with a KMS provider")]
+    pub fn seal(&self, random: &dyn Random, resource: &GroupResource, object: &Value) -> (String, Bytes) {
+        self.try_seal(random, resource, object).expect("only a KMS provider can fail to seal")
     }
 
     /// The names in the rules that mean none of the `built_in` resources, and cannot mean a custom one: the group of that
@@ -293,6 +305,22 @@ mod tests {
         }
         let all = parse(&format!("- {{resources: [\"*.*\"], providers: [aescbc: {{keys: [{KEY}]}}]}}")).unwrap();
         assert!(encrypts(&all, "batch", "jobs") && encrypts(&all, "", "pods"));
+    }
+
+    #[test]
+    #[allow(deprecated)]
+    fn a_tool_seals_unless_that_needs_a_kms_plugin() {
+        let kms = "{apiVersion: v2, name: p, endpoint: 'unix:///absent.sock'}";
+        let encryption =
+            parse(&format!("- {{resources: [secrets], providers: [kms: {kms}, identity: {{}}]}}")).unwrap();
+        let (env, object) = (Env::os(), json!({"metadata": {"name": "x"}}));
+        let [secrets, pods] = ["secrets", "pods"].map(|name| GroupResource { group: "".into(), resource: name.into() });
+        let refusal = encryption.try_seal(env.random(), &secrets, &object).unwrap_err();
+        assert!(refusal.starts_with("the KMS plugin p at unix:///absent.sock is not available"), "{refusal}");
+        assert_eq!(
+            encryption.try_seal(env.random(), &pods, &object),
+            Ok(encryption.seal(env.random(), &pods, &object))
+        );
     }
 
     #[test]

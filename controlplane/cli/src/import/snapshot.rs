@@ -96,7 +96,8 @@ async fn copy_objects(
         match object::read(path, &kv.value, old).await {
             Ok(None) => {}
             Ok(Some(object)) => {
-                let (key, value) = new.seal(env.random(), &object.resource, &object.value);
+                let (key, value) =
+                    new.try_seal(env.random(), &object.resource, &object.value).map_err(Failure::Failed)?;
                 import.row(Row { main, sub, kv: KeyValue { key: key.into(), value, ..kv } })?;
                 tally.objects += 1;
                 if tally.objects.is_multiple_of(PROGRESS_OBJECTS) {
