@@ -32,7 +32,8 @@ const TRIAL_ENGINE_BYTES: usize = 16 << 20;
 /// How a bucket is reached.
 #[derive(Args)]
 pub struct S3Arguments {
-    /// The S3-compatible server, as https://host:port [default: $AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, or AWS].
+    /// The S3-compatible server, as https://host:port, or as https://{bucket}.host if it wants the bucket in the host
+    /// name [default: $AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, or AWS].
     #[arg(long, value_name = "URL")]
     backup_s3_endpoint: Option<String>,
     /// The bucket's region [default: $AWS_REGION, $AWS_DEFAULT_REGION, or us-east-1].

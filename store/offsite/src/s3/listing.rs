@@ -15,15 +15,17 @@ pub(super) struct Page {
     pub next_token: Option<String>,
 }
 
-/// Returns `None` if `xml` is not a valid page of a listing.
-pub(super) fn parse(xml: &str) -> Option<Page> {
+/// # Errors
+/// Why `xml` is not a valid page of a listing.
+pub(super) fn parse(xml: &str) -> Result<Page, String> {
     // `rusty-s3` requires the XML namespace of AWS. A compatible server may declare another namespace, or none.
-    let (_attributes, content) = xml.split_once(ROOT)?.1.split_once('>')?;
+    let (_attributes, content) = xml.split_once(ROOT).and_then(|(_, rest)| rest.split_once('>')).unwrap_or_default();
     // Its parser would also accept a document that ends early.
     if !content.contains("</ListBucketResult>") {
-        return None;
+        return Err("there is no complete ListBucketResult".to_owned());
     }
-    let page = ListObjectsV2::parse_response(&format!("{ROOT} xmlns=\"{NAMESPACE}\">{content}")).ok()?;
+    let page = ListObjectsV2::parse_response(&format!("{ROOT} xmlns=\"{NAMESPACE}\">{content}"));
+    let page = page.map_err(|error| error.to_string())?;
     // The request asks for URL-encoded keys, but `rusty-s3` decodes them only if the response confirms the encoding.
     let is_decoded = page.encoding_type.as_deref() == Some("url");
     let objects = page.contents.into_iter().map(|object| {
@@ -35,7 +37,8 @@ pub(super) fn parse(xml: &str) -> Option<Page> {
             modified_unix_ms: modified.map_or(u64::MAX, |time| time.as_millisecond().cast_unsigned()),
         })
     });
-    Some(Page { objects: objects.collect::<Option<_>>()?, next_token: page.next_continuation_token })
+    let objects = objects.collect::<Option<_>>().ok_or("an object has no size")?;
+    Ok(Page { objects, next_token: page.next_continuation_token })
 }
 
 #[cfg(test)]
@@ -77,6 +80,11 @@ mod tests {
     }
 
     #[test]
+    fn an_owner_needs_no_name() {
+        assert_eq!(parse(&listing("", &OBJECT.replace("<DisplayName/>", ""))).unwrap().objects.len(), 1);
+    }
+
+    #[test]
     fn other_documents_and_incomplete_listings_are_rejected() {
         for xml in [
             String::new(),
@@ -85,7 +93,7 @@ mod tests {
             listing("", "<IsTruncated>true</IsTruncated>"),
             listing("", "<Contents><Key>a</Key></Contents>"),
         ] {
-            assert!(parse(&xml).is_none(), "{xml}");
+            assert!(parse(&xml).is_err(), "{xml}");
         }
     }
 }

@@ -32,7 +32,8 @@ use crate::{
 /// How a bucket is reached.
 #[derive(Clone)]
 pub struct S3Options {
-    /// The server's URL; `None`: that of AWS in `region`.
+    /// The server's URL; `None`: that of AWS in `region`. The bucket's name goes into the path, unless the host starts
+    /// with `{bucket}.`.
     pub endpoint: Option<String>,
     pub region: String,
     pub credentials: CredentialSource,
@@ -146,10 +147,10 @@ impl Bucket for S3Bucket {
         let (mut objects, mut token) = (Vec::new(), None::<String>);
         for _ in 0..LIST_PAGES_MAX {
             let answer = self.call(Call::List { prefix, token: token.as_deref() }).await?;
-            let Some(page) = listing::parse(&String::from_utf8_lossy(&answer)) else {
+            let page = listing::parse(&String::from_utf8_lossy(&answer)).map_err(|why| {
                 let url = self.bucket.base_url();
-                return Err(OffsiteError::Request(format!("{url} answers with no listing of S3: check the endpoint")));
-            };
+                OffsiteError::Request(format!("{url} answers with no listing of S3: check the endpoint ({why:.300})"))
+            })?;
             objects.extend(page.objects);
             token = page.next_token;
             if token.is_none() {
@@ -174,16 +175,20 @@ fn locate(name: &str, endpoint: Option<&str>, region: &str) -> Result<rusty_s3::
         return Err(format!("{region:?} is no region like us-east-1"));
     }
     let (url, style) = match endpoint {
-        Some(endpoint) => (format!("{}/", endpoint.trim_end_matches('/')), UrlStyle::Path),
+        Some(endpoint) => match endpoint.trim_end_matches('/').split_once("://{bucket}.") {
+            Some((scheme, rest)) => (format!("{scheme}://{rest}/"), UrlStyle::VirtualHost),
+            None => (format!("{}/", endpoint.trim_end_matches('/')), UrlStyle::Path),
+        },
         // AWS's certificate covers only one more label.
         None if name.contains('.') => (format!("https://s3.{region}.amazonaws.com"), UrlStyle::Path),
         None => (format!("https://s3.{region}.amazonaws.com"), UrlStyle::VirtualHost),
     };
     // Host names ignore case, and `rusty-s3` rejects a bucket name that the host name would change.
     let name = if matches!(style, UrlStyle::VirtualHost) { name.to_ascii_lowercase() } else { name.to_owned() };
-    let parsed = url.parse().ok().filter(|_| !url.contains(['@', '?', '#']));
+    let parsed = url.parse().ok().filter(|_| !url.contains(['@', '?', '#', '{']));
     let bucket = parsed.and_then(|url| rusty_s3::Bucket::new(url, style, name, region.to_owned()).ok());
-    bucket.ok_or_else(|| "the S3 endpoint is no URL like https://host:port, without user or password".to_owned())
+    let wrong = "the S3 endpoint is no URL like https://host:port or https://{bucket}.host, without user or password";
+    bucket.ok_or_else(|| wrong.to_owned())
 }
 
 /// The text of an element in an error's XML; empty if there is none.
@@ -247,5 +252,10 @@ mod tests {
             assert!(!url("b", Some(wrong), "r").unwrap_err().contains("secret"));
         }
         assert!(url("b", None, "a/b").is_err());
+        assert_eq!(url("b", Some("https://{bucket}.store.example:9/"), "r").unwrap(), "https://b.store.example:9/");
+        for wrong in ["https://s3-{bucket}.store.example", "https://store.example/{bucket}", "http://{bucket}.10.0.0.1"]
+        {
+            assert!(url("b", Some(wrong), "r").is_err(), "{wrong}");
+        }
     }
 }
