@@ -8,6 +8,8 @@ use serde_json::Value;
 const CRI: &str = "io.containerd.grpc.v1.cri";
 const CRI_RUNTIME: &str = "io.containerd.cri.v1.runtime";
 const CRI_IMAGES: &str = "io.containerd.cri.v1.images";
+/// From containerd 2.3 on, it has the settings of the section `grpc`.
+const GRPC_SERVER: &str = "io.containerd.server.v1.grpc";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
@@ -21,6 +23,15 @@ pub struct Config {
 }
 
 impl Config {
+    /// Asks the program, which `run` calls with these arguments for its output.
+    pub fn ask(file: Option<&str>, run: impl Fn(&[&str]) -> Option<String>) -> Option<Self> {
+        let file: Vec<&str> = file.into_iter().flat_map(|file| ["--config", file]).collect();
+        // In 2.0.0 to 2.0.5, `dump` shows defaults for what a file of version 2 sets. containerd 1 has no `migrate`.
+        ["migrate", "dump"]
+            .into_iter()
+            .find_map(|command| Self::parse(&run(&[&file, &["config", command][..]].concat())?))
+    }
+
     /// Reads what `containerd config dump` prints.
     pub fn parse(dump: &str) -> Option<Self> {
         let all: Value = toml::from_str(dump).ok()?;
@@ -38,7 +49,7 @@ impl Config {
         let sandbox_image = plugins[CRI_IMAGES]["pinned_images"].get("sandbox").unwrap_or(&cri["sandbox_image"]);
         let is_cri = |name: &Value| ["cri", CRI, CRI_RUNTIME].iter().any(|cri| name == cri);
         Some(Self {
-            socket: text(&all["grpc"]["address"]).into(),
+            socket: text(&plugins.get(GRPC_SERVER).unwrap_or(&all["grpc"])["address"]).into(),
             is_cri_disabled: listed(&all["disabled_plugins"]).iter().any(is_cri),
             cni_config_dir: text(&cri["cni"]["conf_dir"]).into(),
             cni_plugin_dirs: plugin_dirs.into_iter().map(PathBuf::from).collect(),
@@ -106,6 +117,22 @@ mod tests {
             ..Config::default()
         };
         assert_eq!(Config::parse(dump), Some(expected));
+    }
+
+    #[test]
+    fn containerd_2_3_has_its_socket_in_a_plugin() {
+        let dump = "version = 4\n[plugins.'io.containerd.server.v1.grpc']\naddress = '/run/c.sock'";
+        assert_eq!(Config::parse(dump).unwrap().socket, PathBuf::from("/run/c.sock"));
+    }
+
+    #[test]
+    fn the_migrated_configuration_counts_where_there_is_one() {
+        for (known, answering) in [(&["dump", "migrate"][..], "migrate"), (&["dump"], "dump")] {
+            let run =
+                |line: &[&str]| known.contains(line.last()?).then(|| format!("grpc.address = '{}'", line.join(" ")));
+            let socket = Config::ask(Some("/c"), run).unwrap().socket;
+            assert_eq!(socket, PathBuf::from(format!("--config /c config {answering}")));
+        }
     }
 
     #[test]

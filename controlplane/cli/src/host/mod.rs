@@ -6,7 +6,12 @@ pub mod network;
 pub mod pods;
 pub mod service;
 
-use std::{fs, io, path::Path, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use keelstone_agent::{
     cgroups::Driver,
@@ -24,8 +29,15 @@ use self::service::Service;
 use crate::failure::Failure;
 
 pub const UNIT_DIR: &str = "/etc/systemd/system";
-/// The package's units, which run what the files of flags say. Those in [`UNIT_DIR`] replace them.
-const PACKAGED_UNIT_DIR: &str = "/lib/systemd/system";
+/// Where systemd looks for units and their drop-ins, first in the first. The archive's and the package's units run what
+/// the files of flags say.
+const UNIT_DIRS: [&str; 5] = [
+    UNIT_DIR,
+    "/run/systemd/system",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
+];
 
 pub const INGRESS_UNIT: &str = "keelstone-ingress.service";
 pub const KUBEADM_UNIT: &str = "keelstone-kubeadm.service";
@@ -44,19 +56,32 @@ const RUNTIME_START_S_MAX: u32 = 120;
 
 /// Reads a unit file, with the files of variables that it names.
 pub fn read_unit(path: &Path) -> Result<Service, Failure> {
-    let text = crate::commands::read(path)?;
+    read_with_drop_ins(path, &[])
+}
+
+fn read_with_drop_ins(path: &Path, drop_ins: &[PathBuf]) -> Result<Service, Failure> {
+    let files = std::iter::once(path).chain(drop_ins.iter().map(PathBuf::as_path));
+    let text = files.map(crate::commands::read).collect::<Result<Vec<_>, _>>()?.join("\n");
     let service = Service::of_unit(&text, |file| fs::read_to_string(file).ok());
     service.map_err(|why| Failure::Usage(format!("{}: {why}", path.display())))
 }
 
-/// The service of this unit, if the machine has been set up to run it.
+/// The service of this unit, if the machine has been set up to run it. systemd is not asked, because it may not run.
 pub fn installed(unit: &str) -> Result<Option<Service>, Failure> {
-    let (own, packaged) = (Path::new(UNIT_DIR).join(unit), Path::new(PACKAGED_UNIT_DIR).join(unit));
+    installed_in(&UNIT_DIRS.map(PathBuf::from), unit)
+}
+
+fn installed_in(dirs: &[PathBuf], unit: &str) -> Result<Option<Service>, Failure> {
     // A masked unit is a link to /dev/null.
-    if own.is_file() {
-        return read_unit(&own).map(Some);
+    let Some(file) = dirs.iter().map(|dir| dir.join(unit)).find(|file| file.is_file()) else { return Ok(None) };
+    // Drop-ins apply in the order of their names, and each hides those of its name in later directories.
+    let mut drop_ins = BTreeMap::new();
+    for dir in dirs.iter().rev().map(|dir| dir.join(format!("{unit}.d"))) {
+        let names = names_in(&dir).into_iter().filter(|name| name.ends_with(".conf") && !name.starts_with('.'));
+        drop_ins.extend(names.map(|name| (name.clone(), dir.join(name))));
     }
-    Ok(packaged.is_file().then(|| read_unit(&packaged)).transpose()?.filter(Service::has_flags))
+    let service = read_with_drop_ins(&file, &drop_ins.into_values().filter(|file| file.is_file()).collect::<Vec<_>>())?;
+    Ok((file.starts_with(&dirs[0]) || service.has_flags()).then_some(service))
 }
 
 pub fn systemctl(arguments: &[&str]) -> io::Result<String> {
@@ -129,7 +154,35 @@ pub async fn sandboxes(runtime: &CriRuntime) -> Result<Vec<SandboxState>, Runtim
 pub fn containerd() -> Option<containerd::Config> {
     let line = main_pid(RUNTIME_UNIT).and_then(|pid| fs::read_to_string(format!("/proc/{pid}/cmdline")).ok());
     let line = line.unwrap_or_default();
-    let mut arguments: Vec<&str> = containerd::config_file(&line).into_iter().flat_map(|f| ["--config", f]).collect();
-    arguments.extend(["config", "dump"]);
-    containerd::Config::parse(&keelstone_programs::run("containerd", &arguments, "").ok()?)
+    let run = |arguments: &[&str]| keelstone_programs::run("containerd", arguments, "").ok();
+    containerd::Config::ask(containerd::config_file(&line), run)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_unit_is_found_and_amended_as_by_systemd() {
+        let root = tempfile::tempdir().unwrap();
+        let dirs = UNIT_DIRS.map(|dir| root.path().join(&dir[1..]));
+        let put = |dir: &str, name: &str, text: &str| {
+            let file = root.path().join(dir).join(format!("systemd/system/{AGENT_UNIT}{name}"));
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, format!("[Service]\n{text}")).unwrap();
+            installed_in(&dirs, AGENT_UNIT).unwrap().map(|service| service.flags.words.join(" "))
+        };
+        assert_eq!(put("usr/local/lib", "", "ExecStart=keelstone agent $FLAGS"), None);
+        for (dir, name, text, flags) in [
+            ("lib", ".d/b.conf", "Environment=FLAGS=--name=a", "--name a"),
+            ("lib", "", "ExecStart=keelstone agent --name=hidden", "--name a"),
+            ("etc", ".d/a.conf", "Environment=FLAGS=--name=earlier", "--name a"),
+            ("etc", ".d/c.conf.old", "Environment=FLAGS=--name=ignored", "--name a"),
+            ("etc", ".d/b.conf", "Nice=1", "--name earlier"),
+            ("run", ".d/c.conf", "ExecStart=\nExecStart=keelstone agent --port 1 $FLAGS", "--port 1 --name earlier"),
+            ("etc", ".d/d.conf", "Environment=", "--port 1"),
+        ] {
+            assert_eq!(put(dir, name, text).unwrap().replace('=', " "), flags, "{dir} {name}");
+        }
+    }
 }

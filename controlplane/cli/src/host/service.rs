@@ -27,7 +27,12 @@ impl Service {
     pub fn of_unit(unit: &str, read: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let (mut known, mut line) = (BTreeMap::new(), String::new());
         let settings = assignments(unit);
-        let all = |key: &'static str| settings.iter().filter(move |(name, _)| name == key).map(|(_, value)| value);
+        // An empty value drops the earlier ones.
+        let all = |key: &'static str| {
+            let start =
+                settings.iter().rposition(|(name, value)| name == key && value.is_empty()).map_or(0, |at| at + 1);
+            settings[start..].iter().filter(move |(name, _)| name == key).map(|(_, value)| value)
+        };
         for assignment in all("Environment").flat_map(|value| words(value)) {
             known.extend(assignments(&assignment));
         }
