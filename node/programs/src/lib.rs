@@ -6,7 +6,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 /// Runs `ip` and returns its output. Blocks.
 ///
@@ -42,17 +42,43 @@ pub fn run(program: &str, arguments: &[&str], input: &str) -> io::Result<String>
 /// If it cannot be started.
 pub async fn output(program: &str, arguments: &[&str], input: String) -> io::Result<Output> {
     let mut command = tokio::process::Command::new(program);
-    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    let mut process = command.spawn().map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))?;
+    let output = bounded_output(command.args(arguments), input.as_bytes(), u64::MAX, u64::MAX).await;
+    output.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))
+}
+
+/// As [`output`], but keeps only the start of the standard output and of the standard error.
+///
+/// # Errors
+/// If it cannot be started.
+pub async fn bounded_output(
+    command: &mut tokio::process::Command,
+    input: &[u8],
+    stdout_bytes_max: u64,
+    stderr_bytes_max: u64,
+) -> io::Result<Output> {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut process = command.spawn()?;
     let stdin = process.stdin.take();
     let write = async move {
         if let Some(mut stdin) = stdin {
             // A program that fails may end without reading all.
-            let _ = stdin.write_all(input.as_bytes()).await;
+            let _ = stdin.write_all(input).await;
         }
     };
-    let ((), output) = tokio::join!(write, process.wait_with_output());
-    output
+    let (stdout, stderr) =
+        (head(process.stdout.take(), stdout_bytes_max), head(process.stderr.take(), stderr_bytes_max));
+    let ((), stdout, stderr, status) = tokio::join!(write, stdout, stderr, process.wait());
+    Ok(Output { status: status?, stdout: stdout?, stderr: stderr? })
+}
+
+/// Reads a pipe to its end, and keeps the start.
+async fn head(pipe: Option<impl AsyncRead + Unpin>, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut kept = Vec::new();
+    if let Some(mut pipe) = pipe {
+        (&mut pipe).take(bytes_max).read_to_end(&mut kept).await?;
+        tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await?;
+    }
+    Ok(kept)
 }
 
 #[cfg(test)]

@@ -1,12 +1,10 @@
 //! Runs a program that takes part in a pull, with limits on its time and its output.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it starts processes
 
-use std::{io, path::Path, process::Stdio, time::Duration};
+use std::{path::Path, time::Duration};
 
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
-    process::Command,
-};
+use keelstone_programs::bounded_output;
+use tokio::process::Command;
 
 use crate::constants::{PULL_PROGRAM_ERROR_BYTES_MAX, PULL_PROGRAM_OUTPUT_BYTES_MAX};
 
@@ -25,40 +23,16 @@ impl Program<'_> {
     /// How it has failed, with the start of its standard error.
     pub async fn run(&self, input: &[u8]) -> Result<Vec<u8>, String> {
         let mut command = Command::new(self.path);
-        command.args(self.arguments).envs(self.variables.iter().copied()).kill_on_drop(true);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let run = async {
-            let mut child = command.spawn()?;
-            let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-            let write = async {
-                if let Some(mut stdin) = stdin {
-                    // A program may end without reading it.
-                    let _ = stdin.write_all(input).await;
-                }
-            };
-            let (output, errors) =
-                (head(stdout, PULL_PROGRAM_OUTPUT_BYTES_MAX), head(stderr, PULL_PROGRAM_ERROR_BYTES_MAX));
-            let ((), output, errors, status) = tokio::join!(write, output, errors, child.wait());
-            io::Result::Ok((output?, errors?, status?))
-        };
+        command.args(self.arguments).envs(self.variables.iter().copied());
+        let run = bounded_output(&mut command, input, PULL_PROGRAM_OUTPUT_BYTES_MAX, PULL_PROGRAM_ERROR_BYTES_MAX);
         let why = match tokio::time::timeout(self.time_max, run).await {
-            Ok(Ok((output, _, status))) if status.success() => return Ok(output),
-            Ok(Ok((_, errors, status))) => format!("{status}: {}", String::from_utf8_lossy(&errors).trim()),
+            Ok(Ok(output)) if output.status.success() => return Ok(output.stdout),
+            Ok(Ok(output)) => format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("it has not ended within {:?}", self.time_max),
         };
         Err(format!("{}: {why}", self.path.display()))
     }
-}
-
-/// Reads a pipe to its end, and keeps the start.
-async fn head(pipe: Option<impl AsyncRead + Unpin>, bytes_max: u64) -> io::Result<Vec<u8>> {
-    let mut kept = Vec::new();
-    if let Some(mut pipe) = pipe {
-        (&mut pipe).take(bytes_max).read_to_end(&mut kept).await?;
-        tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await?;
-    }
-    Ok(kept)
 }
 
 #[cfg(test)]
