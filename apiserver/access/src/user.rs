@@ -19,6 +19,10 @@ pub const SERVICE_ACCOUNTS: &str = "system:serviceaccounts";
 pub const SERVICE_ACCOUNT_USER_PREFIX: &str = "system:serviceaccount:";
 /// The identity that the API server's own loops use.
 pub const API_SERVER_USER: &str = "system:apiserver";
+/// The key in `extra` that identifies the token or certificate.
+pub(crate) const CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
+/// The key in `extra` for the node that a service account's token is bound to.
+pub(crate) const NODE_OF_ACCOUNT: &str = "authentication.kubernetes.io/node-name";
 
 /// The user who sends a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

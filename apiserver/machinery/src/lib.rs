@@ -18,6 +18,7 @@ pub mod kubeconfig;
 pub mod lookup;
 pub mod meta;
 pub mod names;
+pub mod node_features;
 pub mod openapi;
 pub mod patch;
 pub mod percent;

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, Response};
 use hyper::upgrade::OnUpgrade;
 use keelstone_access::{
-    authn::{impersonated_user, impersonation_checks, Authenticator},
+    authn::{impersonated_user, Authenticator, CertificateDetails, Impersonation},
     user::{ALL_UNAUTHENTICATED, ANONYMOUS},
     Attributes, User,
 };
@@ -49,7 +49,7 @@ pub enum Caller {
     /// A component in this process, which needs no authentication.
     InProcess(User),
     /// A network client, with its verified client certificate. `is_untrusted`: it showed one that failed verification.
-    Connection { certificate: Option<Identity>, is_untrusted: bool },
+    Connection { certificate: Option<Identity>, details: Option<Arc<CertificateDetails>>, is_untrusted: bool },
 }
 
 /// Answers one request. Never fails: every error becomes a Status.
@@ -212,26 +212,26 @@ async fn authenticate_and_impersonate(state: &State, caller: &Caller, context: &
     }
     let user = authenticated?;
     let headers = context.headers.iter().map(|(name, value)| (name.as_str(), value));
-    let Some(impersonated) = impersonated_user(headers)? else {
+    let Some(wanted) = impersonated_user(headers)? else {
         return Ok(user);
     };
-    for check in impersonation_checks(&user, &impersonated) {
-        state.authorizer.decide(&check).await.check(&check)?;
-    }
-    let impersonated = impersonated.with_implied_groups();
+    let request = context.info.attributes(&user);
+    // On the heap, because few requests need it.
+    let impersonation = Box::pin(Impersonation::authorize(&state.authorizer, &request, &wanted)).await?;
     if let Some(trail) = &context.trail {
-        trail.impersonate(&impersonated);
+        trail.impersonate(&impersonation);
     }
-    Ok(impersonated)
+    Ok(impersonation.user)
 }
 
 async fn authenticate(state: &State, caller: &Caller, context: &Context) -> ApiResult<User> {
     match caller {
         Caller::InProcess(user) => Ok(user.clone()),
-        Caller::Connection { certificate, is_untrusted } => {
+        Caller::Connection { certificate, details, is_untrusted } => {
             let authorization = authorization(&context.headers)?;
             let authenticator = &state.authenticator;
-            let user = authenticator.authenticate(certificate.as_ref(), authorization, context.now_unix_s).await?;
+            let mut user = authenticator.authenticate(certificate.as_ref(), authorization, context.now_unix_s).await?;
+            details.iter().for_each(|details| details.add_to(&mut user));
             authenticator.check_anonymous(&user, &context.info.path)?;
             // A token may stand in for a bad certificate, but who shows bad credentials is not anonymous.
             if *is_untrusted && user.name == ANONYMOUS {

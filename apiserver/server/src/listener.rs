@@ -8,7 +8,8 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
 };
-use keelstone_env::{BoxedIo, Listener, TlsAcceptor, TlsStream, Untrusted};
+use keelstone_access::authn::CertificateDetails;
+use keelstone_env::{Accepted, BoxedIo, Listener, TlsAcceptor, TlsStream, Untrusted};
 use tokio::{
     sync::{watch, Notify},
     time::{sleep, timeout},
@@ -94,17 +95,25 @@ async fn connection(
 ) {
     let first_request = Arc::new(Notify::new());
     let mut closing = pin!(closing(&state, &first_request));
-    let (stream, untrusted, expiry_unix_s) = match tls {
-        None => (TlsStream { io, peer: None, alpn: None }, None, None),
+    let (mut stream, mut untrusted, expiry_unix_s, der) = match tls {
+        None => (TlsStream { io, peer: None, alpn: None }, None, None, None),
         Some(tls) => tokio::select! {
             biased;
             () = &mut closing => return,
-            accepted = tls.accept_with_expiry(io) => match accepted {
-                Ok(stream) => stream,
+            accepted = tls.accept_client(io) => match accepted {
+                Ok(Accepted { stream, untrusted, expiry_unix_s, certificate_der, .. }) => {
+                    (stream, untrusted, expiry_unix_s, certificate_der)
+                }
                 Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
             },
         },
     };
+    // A certificate without a name leaves the user to the token.
+    let der = der.filter(|_| stream.peer.as_ref().is_some_and(|peer| !peer.common_name.is_empty()));
+    let details = der.map(|der| CertificateDetails::read(&der).map(Arc::new)).transpose().unwrap_or_else(|why| {
+        (stream.peer, untrusted) = (None, Some(Untrusted(why)));
+        None
+    });
     if let Some(Untrusted(why)) = &untrusted {
         tracing::debug!(%why, "a client's certificate is not trusted");
     }
@@ -127,7 +136,7 @@ async fn connection(
         }
         request.extensions_mut().insert(permit.clone());
         let (state, late, refused) = (served.clone(), late.clone(), refused.clone());
-        let caller = Caller::Connection { certificate: certificate.clone(), is_untrusted };
+        let caller = Caller::Connection { certificate: certificate.clone(), details: details.clone(), is_untrusted };
         // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
         Box::pin(async move {
             let is_http1 = request.version() < Version::HTTP_2;

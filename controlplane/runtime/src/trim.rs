@@ -14,8 +14,10 @@ pub(crate) fn trim_pod(pod: &mut Pod) {
     let Some(spec) = &mut pod.spec else { return };
     spec.volumes.iter_mut().for_each(|volumes| volumes.retain(|volume| !is_made_by_node(volume)));
     for container in spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten()) {
-        let Container { name, image, ports, resources, restart_policy, .. } = std::mem::take(container);
-        *container = Container { name, image, ports, resources, restart_policy, ..Container::default() };
+        let Container { name, image, ports, resources, restart_policy, restart_policy_rules, .. } =
+            std::mem::take(container);
+        *container =
+            Container { name, image, ports, resources, restart_policy, restart_policy_rules, ..Container::default() };
     }
     let Some(status) = &mut pod.status else { return };
     let is_redundant = repeats_requests(status, spec);

@@ -1,7 +1,8 @@
 use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::{Api, Client};
+use keelstone_client::{Api, Client, Object, Patch, PatchOptions};
+use serde_json::json;
 
 use crate::{
     constants::{BINDING_CHECK_MS, BINDING_UNCERTAIN_MS},
@@ -25,7 +26,7 @@ pub enum Outcome {
 /// Binds a pod to a node, and does not return before it is known whether the binding has taken effect.
 pub async fn bind(client: Client, pod: Arc<PodInfo>, node: String) -> Outcome {
     let api = client.namespaced::<Pod>(pod.namespace());
-    let name = keelstone_client::Object::name(&*pod.pod);
+    let name = Object::name(&*pod.pod);
     fault::pause(Point::SchedulerBind).await;
     match api.bind(name, pod.uid(), &node).await {
         Ok(()) => Outcome::Bound,
@@ -37,6 +38,15 @@ pub async fn bind(client: Client, pod: Arc<PodInfo>, node: String) -> Outcome {
             find_out(&api, name, &pod, &node).await
         }
         Err(error) => Outcome::Failed(error.to_string()),
+    }
+}
+
+/// Sets or clears a pod's `status.nominatedNodeName`. No decision depends on it, so a failure is only logged.
+pub async fn nominate(client: &Client, pod: &PodInfo, node: Option<&str>) {
+    let patch = Patch::Strategic(json!({"metadata": {"uid": pod.uid()}, "status": {"nominatedNodeName": node}}));
+    let api = client.namespaced::<Pod>(pod.namespace());
+    if let Err(error) = api.patch_status(pod.pod.name(), &patch, &PatchOptions::default()).await {
+        tracing::debug!(pod = pod.key, %error, "failed to write a pod's nominated node");
     }
 }
 
@@ -52,7 +62,7 @@ async fn find_out(api: &Api<Pod>, name: &str, pod: &PodInfo, node: &str) -> Outc
     loop {
         match api.get_opt(name).await {
             Ok(None) => return Outcome::Settled,
-            Ok(Some(now)) if keelstone_client::Object::uid(&now) != pod.uid() => return Outcome::Settled,
+            Ok(Some(now)) if Object::uid(&now) != pod.uid() => return Outcome::Settled,
             Ok(Some(now)) if node_of(&now) == node => return Outcome::Bound,
             Ok(Some(now)) if node_of(&now).is_empty() => return Outcome::Failed("the pod is still unassigned".into()),
             Ok(Some(_)) => return Outcome::Settled,

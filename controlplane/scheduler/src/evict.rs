@@ -9,6 +9,7 @@ use keelstone_env::Env;
 use serde_json::json;
 
 use crate::{
+    bind::nominate,
     constants::{EVICTIONS_MAX, EVICTION_SEEN_CHECK_MS, EVICTION_SEEN_MS_MAX},
     pod_info::PodInfo,
     preemption::EVICTED_BY_SCHEDULER,
@@ -33,9 +34,7 @@ impl Evictions {
     /// evict them again; false if one of them could not be deleted.
     pub async fn carry_out(&self) -> bool {
         for pod in &self.outranked {
-            if let Err(error) = self.forget_node(pod).await {
-                tracing::debug!(pod = pod.key, %error, "failed to clear a pod's nominated node");
-            }
+            nominate(&self.client, pod, None).await;
         }
         let evictions: Vec<_> = self.victims.iter().map(|victim| self.evict(victim)).collect();
         let mut evictions = stream::iter(evictions).buffer_unordered(EVICTIONS_MAX);
@@ -86,12 +85,6 @@ impl Evictions {
                 Ok(())
             }
         }
-    }
-
-    async fn forget_node(&self, pod: &PodInfo) -> ClientResult<()> {
-        let patch = Patch::Strategic(json!({"metadata": {"uid": pod.uid()}, "status": {"nominatedNodeName": null}}));
-        let api = self.client.namespaced::<Pod>(pod.namespace());
-        api.patch_status(pod.pod.name(), &patch, &PatchOptions::default()).await.map(drop)
     }
 }
 

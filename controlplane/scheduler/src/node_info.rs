@@ -55,6 +55,13 @@ impl NodeInfo {
         self.node.as_ref().and_then(|n| n.spec.as_ref()).and_then(|s| s.unschedulable).unwrap_or(false)
     }
 
+    /// The kubelet's version, and the features that it declares.
+    pub(crate) fn features(&self) -> (&str, &[String]) {
+        let status = self.node.as_ref().and_then(|node| node.status.as_ref());
+        let version = status.and_then(|status| status.node_info.as_ref()).map_or("", |info| &info.kubelet_version);
+        (version, status.and_then(|status| status.declared_features.as_deref()).unwrap_or_default())
+    }
+
     /// The pods with inter-pod affinity or anti-affinity.
     pub fn affine_pods(&self) -> impl Iterator<Item = &Arc<PodInfo>> {
         self.pods.values().filter(|pod| pod.affinity.is_some()).take(self.affine)

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::{NodeSelectorTerm, Volume};
 use keelstone_runtime::claims;
 
-use crate::{extended::Extended, pod_info::PodInfo, resources::Resources, snapshot::Snapshot};
+use crate::{extended::Extended, plugins::needed_feature, pod_info::PodInfo, resources::Resources, snapshot::Snapshot};
 
 /// A pod's shape (equivalence class): all of its parts that plugins read, so that pods of one shape get the
 /// same results on every node. `None` for a pod that uses claims, which are reserved for one pod or another.
@@ -23,7 +23,7 @@ pub fn shape_of(pod: &PodInfo, snapshot: &Snapshot) -> Option<Vec<u8>> {
     let companions = is_spread_by_default.then(|| snapshot.owners.companions(&pod.pod)).flatten();
     let amounts = |of: &Resources| (of.cpu_milli, of.memory_bytes, of.storage_bytes, of.others.clone());
     let shape = (
-        (pod.namespace(), pod.labels(), pod.priority(), pod.node(), &spec.scheduling_group),
+        (pod.namespace(), pod.labels(), pod.priority(), pod.node(), &spec.scheduling_group, needed_feature(pod)),
         (&spec.node_selector, &spec.affinity, &spec.tolerations, &spec.topology_spread_constraints),
         (amounts(&pod.requests), amounts(&pod.score_requests), ports, images, volumes),
         companions.map(|companions| format!("{companions:?}")),

@@ -17,6 +17,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use keelstone_client::{ClientResult, Informer, InformerOptions, Object, Patch, PatchOptions};
+use keelstone_machinery::node_features;
 use serde_json::{json, Value};
 
 use crate::{
@@ -320,6 +321,7 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
         daemon_endpoints: Some(NodeDaemonEndpoints {
             kubelet_endpoint: Some(k8s_openapi::api::core::v1::DaemonEndpoint { port: i32::from(config.port) }),
         }),
+        declared_features: Some(node_features::OF_AGENT.map(String::from).into()),
         volumes_in_use: volumes_in_use(node, in_use),
         ..NodeStatus::default()
     }

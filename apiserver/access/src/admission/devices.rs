@@ -12,12 +12,11 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{Operation, Request};
-use crate::{authz::Authorize, Attributes, Lister};
+use crate::{authz::Authorize, user::NODE_OF_ACCOUNT, Attributes, Lister};
 
 const GROUP: &str = "resource.k8s.io";
 /// Claims in namespaces with this label may have admin access to devices, beside the devices' users.
 const ADMIN_LABEL: &str = "resource.kubernetes.io/admin-access";
-const NODE_OF_ACCOUNT: &str = "authentication.kubernetes.io/node-name";
 
 pub(super) fn check(
     request: &Request,

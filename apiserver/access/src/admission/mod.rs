@@ -16,6 +16,7 @@ mod limit_range;
 pub mod matching;
 mod namespace;
 mod node;
+mod node_features;
 mod notes;
 mod pod_defaults;
 mod pod_security;

@@ -47,7 +47,7 @@ pub fn impersonated_user<'a, V: AsRef<[u8]>>(headers: impl Iterator<Item = (&'a 
     Ok(any.then_some(user))
 }
 
-/// The permissions that the real user needs before acting as `wanted`.
+/// The permissions with which the real user may send any request as `wanted`.
 pub fn impersonation_checks(real: &User, wanted: &User) -> Vec<Attributes> {
     let mut checks = Vec::new();
     let check = |group: &str, resource: &str, namespace: &str, name: &str| {
@@ -57,10 +57,10 @@ pub fn impersonation_checks(real: &User, wanted: &User) -> Vec<Attributes> {
         Some((namespace, name)) => checks.push(check("", "serviceaccounts", namespace, name)),
         None => checks.push(check("", "users", "", &wanted.name)),
     }
-    checks.extend(wanted.groups.iter().map(|group| check("", "groups", "", group)));
     if !wanted.uid.is_empty() {
         checks.push(check("authentication.k8s.io", "uids", "", &wanted.uid));
     }
+    checks.extend(wanted.groups.iter().map(|group| check("", "groups", "", group)));
     for (key, values) in &wanted.extra {
         for value in values {
             let mut one = check("authentication.k8s.io", "userextras", "", value);

@@ -3,8 +3,10 @@
 
 mod authenticator;
 mod bootstrap_token;
+mod certificate;
 mod claims;
 mod impersonation;
+mod impersonation_modes;
 mod jwt;
 mod key;
 mod secret_token;
@@ -16,8 +18,10 @@ mod webhook;
 
 pub use authenticator::{Authenticator, AuthnConfig};
 pub use bootstrap_token::BootstrapToken;
+pub use certificate::CertificateDetails;
 pub use claims::{Audience, BoundObject, Claims, KubernetesClaims};
 pub use impersonation::{impersonated_user, impersonation_checks};
+pub use impersonation_modes::Impersonation;
 pub use jwt::{Anonymous, AuthenticationConfig, Issuers, Publisher};
 pub use secret_token::{resigned_secret_token, secret_token};
 pub use service_account::{TokenIssuer, TokenRequestInput};

@@ -31,6 +31,8 @@ pub struct Event {
     pub user: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impersonated_user: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authentication_metadata: Option<Value>,
     #[serde(rename = "sourceIPs", skip_serializing_if = "Vec::is_empty")]
     pub source_ips: Vec<String>,
     #[serde(skip_serializing_if = "String::is_empty")]

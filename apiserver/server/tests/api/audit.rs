@@ -60,10 +60,12 @@ async fn each_request_leaves_what_the_policy_wants() {
     ask(&server, admin(), "DELETE", &format!("{secrets}/s"), "").await;
     ask(&server, admin(), "GET", "/version", "").await;
     ask(&server, admin(), "GET", "/healthz", "").await;
+    let as_bob = Request::get("/version").header("impersonate-user", "bob");
+    server.send(admin(), as_bob.body(Bytes::new()).unwrap()).await;
     let lines = lines(&path);
     let seen: Vec<_> =
         lines.iter().map(|line| format!("{} {} {}", line["level"], line["verb"], line["requestURI"])).collect();
-    assert_eq!(lines.len(), 5, "{seen:#?}");
+    assert_eq!(lines.len(), 6, "{seen:#?}");
 
     let secret = &lines[0];
     assert_eq!((&secret["stage"], &secret["level"]), (&json!("ResponseComplete"), &json!("Metadata")));
@@ -87,6 +89,8 @@ async fn each_request_leaves_what_the_policy_wants() {
 
     assert_eq!(lines[3]["responseStatus"]["status"], "Success");
     assert_eq!((&lines[4]["requestURI"], &lines[4]["objectRef"]), (&json!("/version"), &Value::Null));
+    assert_eq!(lines[5]["impersonatedUser"]["username"], "bob");
+    assert_eq!(lines[5]["authenticationMetadata"], json!({"impersonationConstraint": "impersonate:user-info"}));
     server.stop().await;
     Env::os().disk().remove_dir_all(&folder).unwrap();
 }

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::support::{pki::Pki, TOKEN_KEY};
+use base64::{engine::general_purpose::STANDARD, Engine};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -12,7 +13,9 @@ use keelstone_access::authn::{Audience, Claims, KubernetesClaims, TokenKeys};
 use keelstone_apiserver::{ApiServer, ApiServerConfig, RunningApiServer};
 use keelstone_env::{ClientTls, Env};
 use keelstone_storage::testing::MemoryKv;
+use rcgen::DnType;
 use serde_json::json;
+use sha2::{Digest, Sha256};
 
 const READY_POLL: Duration = Duration::from_millis(20);
 
@@ -112,6 +115,34 @@ async fn a_certificate_of_another_authority_names_nobody_and_a_token_may_stand_i
     let refused = sender.send_request(get(&address, "/api").body(Full::<Bytes>::default()).unwrap()).await.unwrap();
     assert_eq!(text(refused).await.0, 401);
     assert!(tokio::time::timeout(Duration::from_secs(20), connection).await.is_ok());
+    running.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_certificate_gives_its_user_a_uid_and_a_credential_id() {
+    let (env, pki) = (Env::os(), Pki::new());
+    let running = start(&env, &pki).await;
+    let address = running.address().unwrap().to_owned();
+    let (name, uid) = (DnType::CommonName, DnType::CustomDnType(vec![1, 3, 6, 1, 4, 1, 57683, 2]));
+    for (subject, token, expected) in [
+        ([(name.clone(), "ann"), (uid.clone(), "7")], "", json!([201, "ann", "7"])),
+        ([(name.clone(), "ann"), (DnType::OrganizationName, "dev")], "secret", json!([201, "ann", null])),
+        ([(name.clone(), "ann"), (uid.clone(), "")], "", json!([401, null, null])),
+        ([(name.clone(), "ann"), (uid.clone(), "")], "secret", json!([201, "alice", "1"])),
+        ([(name.clone(), ""), (uid.clone(), "7")], "secret", json!([201, "alice", "1"])),
+    ] {
+        let identity = pki.sign_subject(&subject);
+        let der = STANDARD.decode(identity.0.lines().filter(|line| !line.starts_with('-')).collect::<String>());
+        let digest: String = Sha256::digest(der.unwrap()).iter().map(|byte| format!("{byte:02x}")).collect();
+        let tls = ClientTls { identity: Some(identity), ..pki.client(None, "h2") };
+        let review = get(&address, "/apis/authentication.k8s.io/v1/selfsubjectreviews").method("POST");
+        let review = if token.is_empty() { review } else { review.header("authorization", format!("Bearer {token}")) };
+        let (code, answer) = text(send(&env, &address, &tls, review.body("{}".into()).unwrap()).await).await;
+        let user = &serde_json::from_str::<serde_json::Value>(&answer).unwrap()["status"]["userInfo"];
+        assert_eq!(json!([code, user["username"], user["uid"]]), expected, "{subject:?}");
+        let credential = (user["username"] == "ann").then(|| [format!("X509SHA256={digest}")]);
+        assert_eq!(user["extra"]["authentication.kubernetes.io/credential-id"], json!(credential));
+    }
     running.shutdown().await;
 }
 

@@ -20,10 +20,13 @@ impl Pki {
     }
 
     pub fn sign(&self, common_name: &str, organization: &str) -> (String, String) {
+        self.sign_subject(&[(DnType::CommonName, common_name), (DnType::OrganizationName, organization)])
+    }
+
+    pub fn sign_subject(&self, subject: &[(DnType, &str)]) -> (String, String) {
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, common_name);
-        params.distinguished_name.push(DnType::OrganizationName, organization);
+        subject.iter().for_each(|(kind, value)| params.distinguished_name.push(kind.clone(), *value));
         params.subject_alt_names = vec![
             SanType::IpAddress(IpAddr::from([127, 0, 0, 1])),
             SanType::DnsName("hook.default.svc".try_into().unwrap()),

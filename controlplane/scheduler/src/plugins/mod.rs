@@ -1,6 +1,7 @@
 //! The scheduling plugins, one to a file, in the order in which they run.
 
 mod balanced_allocation;
+mod declared_features;
 mod dynamic_resources;
 mod image_locality;
 mod inter_pod_affinity;
@@ -21,6 +22,7 @@ mod volume_zone;
 
 use crate::framework::Plugin;
 
+pub(crate) use declared_features::needed_feature;
 pub use dynamic_resources::{left_over, shares, useless};
 pub use unsupported::UNSUPPORTED;
 pub use volume_binding::choices;
@@ -55,6 +57,7 @@ pub fn with(arguments: Arguments) -> Vec<Box<dyn Plugin>> {
         Box::new(arguments.topology_spread),
         Box::new(arguments.inter_pod_affinity),
         Box::new(dynamic_resources::DynamicResources),
+        Box::new(declared_features::NodeDeclaredFeatures),
         Box::new(balanced_allocation::BalancedAllocation),
         Box::new(image_locality::ImageLocality),
     ]

@@ -216,6 +216,7 @@ fn room_changed(old: &Node, new: &Node) -> bool {
             info.taints().to_vec(),
             info.is_unschedulable(),
             info.labels().clone(),
+            (info.features().0.to_owned(), info.features().1.to_vec()),
         )
     };
     of(old) != of(new)

@@ -27,7 +27,7 @@ use serde_json::json;
 use tokio::time::{sleep_until, Instant};
 
 use crate::{
-    bind::{bind, Outcome},
+    bind::{bind, nominate, Outcome},
     cache::Cache,
     claim::bind_claims,
     constants::{BATCH_PODS_MAX, BINDINGS_MAX, DEFAULT_SCHEDULER, OTHERS_SYNC_S_MAX},
@@ -86,12 +86,14 @@ enum Done {
         node: String,
         outcome: Outcome,
         begun: Instant,
+        /// The pod's status names the node.
+        is_nominated: bool,
         /// The uids and resulting versions of the pod's claims of devices.
         decided: Vec<(String, u64)>,
     },
     /// A preemption has evicted its victims; false if that failed.
     Evictions(Arc<PodInfo>, bool),
-    /// The claim of an earlier attempt was taken from the pod.
+    /// The claim or the nominated node of an earlier attempt was taken from the pod.
     Discarded(Arc<PodInfo>),
     Status,
 }
@@ -250,6 +252,11 @@ impl Scheduler {
             (self.client.clone(), self.claims.store().clone(), self.devices.claims().clone());
         let assigned = async move {
             let (shares, fault) = shares.map_or_else(|why| (Vec::new(), Some(why)), |shares| (shares, None));
+            // The pod may wait long, and an autoscaler must not remove the node meanwhile.
+            let is_nominated = !choices.is_empty() || !shares.is_empty();
+            if is_nominated && nominated_node_of(&pod.pod) != node {
+                nominate(&client, &pod, Some(&node)).await;
+            }
             let mut devices = Reservation::new(client.clone(), devices, pod.clone(), shares);
             let bound = match fault {
                 Some(why) => Err(why),
@@ -266,7 +273,7 @@ impl Scheduler {
             if let Outcome::Failed(_) = &outcome {
                 devices.give_back().await;
             }
-            Done::Binding { pod, node, outcome, begun, decided: devices.decided() }
+            Done::Binding { pod, node, outcome, begun, is_nominated, decided: devices.decided() }
         };
         self.work.push(assigned.boxed());
     }
@@ -317,8 +324,8 @@ impl Scheduler {
     }
 
     fn finish(&mut self, done: Done) {
-        let (pod, node, outcome) = match done {
-            Done::Binding { pod, node, outcome, begun, decided } => {
+        let (pod, node, outcome, is_nominated) = match done {
+            Done::Binding { pod, node, outcome, begun, is_nominated, decided } => {
                 let result = match outcome {
                     Outcome::Bound => "scheduled",
                     Outcome::Waits => "unschedulable",
@@ -331,7 +338,7 @@ impl Scheduler {
                     self.meter.bound(attempts, self.now() - first);
                 }
                 decided.iter().for_each(|(uid, version)| self.cache.snapshot.devices.decided(uid, *version));
-                (pod, node, outcome)
+                (pod, node, outcome, is_nominated)
             }
             Done::Evictions(pod, true) => return self.queue.failed(&pod.key, self.now()),
             Done::Evictions(pod, false) | Done::Discarded(pod) => return self.queue.retry(&pod.key, self.now()),
@@ -356,6 +363,14 @@ impl Scheduler {
                 if self.waits_for_volume(&pod, &node) {
                     // The volume ties the pod to this node, so no other pod may take its room meanwhile.
                     self.cache.snapshot.nominate(pod.clone(), &node);
+                } else if is_nominated {
+                    // The next attempt would prefer the node that has just failed.
+                    let client = self.client.clone();
+                    let cleared = async move {
+                        nominate(&client, &pod, None).await;
+                        Done::Discarded(pod)
+                    };
+                    return self.work.push(cleared.boxed());
                 }
                 self.queue.retry(&pod.key, self.now());
             }

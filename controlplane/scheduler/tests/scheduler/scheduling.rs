@@ -198,8 +198,8 @@ async fn a_second_scheduler_takes_over_and_counts_what_the_first_assigned() {
     assert_eq!(load(&api), BTreeMap::from([("a".into(), 4), ("b".into(), 4)]));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_pod_keeps_its_room_while_its_volume_is_made() {
+/// The node `a`, and the pod `db` with the claim `data`, for which no volume is ever made.
+fn waiting_for_a_volume() -> FakeApi {
     let api = FakeApi::new();
     node(&api, "a", 1);
     api.put(
@@ -216,6 +216,58 @@ async fn a_pod_keeps_its_room_while_its_volume_is_made() {
         json!({"metadata": {"name": "db", "namespace": "n"}, "spec": {"containers": asks("1"), "volumes": volumes}}),
     );
     start(api.client(), "one");
+    api
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_waits_for_its_volume_names_its_node_until_that_fails() {
+    let api = waiting_for_a_volume();
+    let nominated = || api.get("pods", "n", "db").unwrap()["status"]["nominatedNodeName"].clone();
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(nominated(), "a");
+    // As a provisioner does that cannot make the volume there.
+    let mut claim = api.get("persistentvolumeclaims", "n", "data").unwrap();
+    claim["metadata"]["annotations"].take();
+    api.put("persistentvolumeclaims", claim);
+    while events(&api, "FailedScheduling").is_empty() {
+        assert_eq!(nominated(), "a");
+        sleep(Duration::from_millis(100)).await;
+    }
+    sleep(Duration::from_millis(10)).await;
+    assert_eq!(nominated(), Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_waits_for_a_node_that_declares_its_feature() {
+    let keelstone = |release: &str| json!({"kubeletVersion": format!("v1.37.0-keelstone.{release}")});
+    for (field, value, fits) in [
+        ("declaredFeatures", json!(["RestartAllContainersOnContainerExits"]), true),
+        ("declaredFeatures", json!(["ExtendWebSocketsToKubelet"]), false),
+        ("nodeInfo", keelstone("0.2.0"), true),
+        ("nodeInfo", json!({"kubeletVersion": "v1.34.1"}), false),
+    ] {
+        let api = FakeApi::new();
+        node(&api, "a", 2);
+        // Of the same shape, except for the rule.
+        pod(&api, "plain", "1");
+        let mut containers = asks("1");
+        containers[0]["restartPolicyRules"] = json!([{"action": "RestartAllContainers"}]);
+        api.put("pods", json!({"metadata": {"name": "ruled", "namespace": "n"}, "spec": {"containers": containers}}));
+        start(api.client(), "one");
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!([node_of(&api, "plain"), node_of(&api, "ruled")], ["a", ""]);
+        assert!(events(&api, "FailedScheduling")[0].contains("1 node(s) didn't match Pod's required features"));
+        let mut changed = api.get("nodes", "", "a").unwrap();
+        changed["status"][field] = value.clone();
+        api.put("nodes", changed);
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(node_of(&api, "ruled") == "a", fits, "{value}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_keeps_its_room_while_its_volume_is_made() {
+    let api = waiting_for_a_volume();
     sleep(Duration::from_secs(30)).await;
     for i in 0..10 {
         pod(&api, &format!("p{i}"), "1");

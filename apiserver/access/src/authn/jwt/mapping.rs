@@ -7,7 +7,10 @@ use keelstone_machinery::field::{Causes, Path};
 use serde_json::Value;
 
 use super::config::{ClaimMappings, ClaimRule, Mapped, UserRule};
-use crate::{user::ALL_AUTHENTICATED, User};
+use crate::{
+    user::{ALL_AUTHENTICATED, CREDENTIAL_ID},
+    User,
+};
 
 /// How claims become a user, and which of them are refused.
 #[derive(Clone, Debug)]
@@ -186,7 +189,7 @@ impl Mapping {
             Source::Expression(expression) => one_text(expression, claims, "uid")?,
         };
         if let Some(id) = claims["jti"].as_str().filter(|id| !id.is_empty()) {
-            user.extra.insert("authentication.kubernetes.io/credential-id".into(), vec![format!("JTI={id}")]);
+            user.extra.insert(CREDENTIAL_ID.into(), vec![format!("JTI={id}")]);
         }
         for (key, expression) in &self.extra {
             let values = expression.texts(claims)?;
