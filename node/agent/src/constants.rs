@@ -209,6 +209,14 @@ pub const CLAIM_CALL_S_MAX: u64 = 45;
 pub const DRIVER_RETURN_S_MAX: u64 = 30;
 /// The timeout of a call to a device plug-in when a container starts.
 pub const DEVICE_CALL_S_MAX: u64 = 30;
+/// How long a driver's report on a device's health counts, unless it says otherwise.
+pub(crate) const DEVICE_HEALTH_S_DEFAULT: u64 = 30;
+/// The pause before a driver whose reports have ended is asked again.
+pub(crate) const DEVICE_HEALTH_RETRY_S: u64 = 5;
+/// The devices of one driver whose health is kept; that of further ones is unknown.
+pub(crate) const DEVICE_HEALTH_REPORTS_MAX: usize = 16_384;
+/// A longer message is cut.
+pub(crate) const DEVICE_HEALTH_MESSAGE_BYTES_MAX: usize = 1_024;
 /// Sockets of plug-ins that count.
 pub const PLUGINS_MAX: usize = 256;
 /// The interval at which the usage of the node and its pods is measured; rates are between two measurements.

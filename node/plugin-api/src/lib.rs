@@ -27,3 +27,9 @@ pub mod device {
 pub mod dra {
     tonic::include_proto!("k8s.io.kubelet.pkg.apis.dra.v1");
 }
+
+/// `v1`: the health of those devices.
+#[allow(missing_docs, clippy::all, clippy::pedantic)]
+pub mod dra_health {
+    tonic::include_proto!("v1");
+}

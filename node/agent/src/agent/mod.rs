@@ -6,7 +6,7 @@ mod relist;
 mod startup;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{atomic::AtomicU64, Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
@@ -228,8 +228,25 @@ impl Shared {
         add_second_family(&mut status, pod, of_pod.get(1), self.config.settings.address_ipv6.as_ref());
         if self.runtime.has_files() {
             add_mounts(&mut status, pod, self.runtime.has_recursive_read_only());
+            self.add_device_health(&mut status, pod);
         }
         status
+    }
+
+    /// As by the kubelet, for the main containers only.
+    fn add_device_health(&self, status: &mut PodStatus, pod: &Pod) {
+        for shown in status.container_statuses.iter_mut().flatten() {
+            let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+            let Some(container) = containers.find(|container| container.name == shown.name) else { continue };
+            let all = [self.devices.health(pod.uid(), &container.name), self.claims.health(pod, container)].concat();
+            shown.allocated_resources_status = Some(all).filter(|all| !all.is_empty());
+        }
+    }
+
+    /// Has these pods write their status if it has changed.
+    pub(crate) fn report_again(&self, uids: &BTreeSet<String>) {
+        let state = self.state();
+        uids.iter().filter_map(|uid| state.workers.get(uid)).for_each(|worker| worker.status_changed.notify_one());
     }
 
     /// A sandbox's address of each family; none on the host's network.

@@ -3,36 +3,71 @@
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use http::uri::PathAndQuery;
+use keelstone_env::Env;
 use keelstone_plugin_api::dra::{
     Claim, NodePrepareResourceResponse, NodePrepareResourcesRequest, NodePrepareResourcesResponse,
     NodeUnprepareResourceResponse, NodeUnprepareResourcesRequest, NodeUnprepareResourcesResponse,
 };
+use keelstone_plugin_api::dra_health::{NodeWatchResourcesRequest, NodeWatchResourcesResponse};
 use prost::Message;
-use tonic::{client::Grpc, transport::Channel, Request, Status};
+use tokio::sync::watch;
+use tonic::{client::Grpc, transport::Channel, Code, Request, Status};
 use tonic_prost::ProstCodec;
 
-use super::held::Device;
-use crate::{constants::CLAIM_CALL_S_MAX, socket};
+use super::{
+    health::{Health, Reports},
+    held::Device,
+};
+use crate::{
+    constants::{CLAIM_CALL_S_MAX, DEVICE_HEALTH_RETRY_S},
+    socket,
+};
 
 /// The API versions that drivers say they serve, the newest first. Both have the same messages.
 const VERSIONS: [(&str, &str); 2] = [
     ("v1.DRAPlugin", "/k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin/"),
     ("v1beta1.DRAPlugin", "/k8s.io.kubelet.pkg.apis.dra.v1beta1.DRAPlugin/"),
 ];
+/// Likewise for the optional service that reports the devices' health.
+const HEALTH_VERSIONS: [(&str, &str); 2] = [
+    ("v1.DRAResourceHealth", "/v1.DRAResourceHealth/NodeWatchResources"),
+    ("v1alpha1.DRAResourceHealth", "/v1alpha1.DRAResourceHealth/NodeWatchResources"),
+];
 
 #[derive(Clone)]
 pub struct Driver {
     channel: Channel,
     service: &'static str,
+    /// The task that fills it ends with the last clone.
+    reports: watch::Receiver<Reports>,
 }
 
 impl Driver {
     /// # Errors
     /// If it serves no version that is known here.
-    pub fn new(socket: &Path, versions: &[String]) -> Result<Self, String> {
-        let known = VERSIONS.iter().find(|(version, _)| versions.iter().any(|served| served == version));
-        let (_, service) = known.ok_or_else(|| format!("none of the versions {versions:?} is supported"))?;
-        Ok(Self { channel: socket::channel(socket), service })
+    pub fn new(env: &Env, socket: &Path, versions: &[String]) -> Result<Self, String> {
+        let newest = |known: [(&str, &'static str); 2]| {
+            known
+                .into_iter()
+                .find_map(|(version, path)| versions.iter().any(|served| served == version).then_some(path))
+        };
+        let service = newest(VERSIONS).ok_or_else(|| format!("none of the versions {versions:?} is supported"))?;
+        let (channel, (told, reports)) = (socket::channel(socket), watch::channel(Reports::default()));
+        if let Some(path) = newest(HEALTH_VERSIONS) {
+            let (own_env, channel) = (env.clone(), channel.clone());
+            env.spawn(async move {
+                tokio::select! {
+                    biased;
+                    () = told.closed() => {}
+                    () = follow_health(&own_env, channel, path, &told) => {}
+                }
+            });
+        }
+        Ok(Self { channel, service, reports })
+    }
+
+    pub fn health(&self, device: &Device, env: &Env) -> Health {
+        self.reports.borrow().of(&device.pool, &device.name, env.now())
     }
 
     /// Makes a claim's devices ready.
@@ -83,6 +118,28 @@ impl Driver {
         let said =
             |status: Status| format!("{name}: rpc error: code = {:?} desc = {}", status.code(), status.message());
         answered.map(tonic::Response::into_inner).map_err(said)
+    }
+}
+
+async fn follow_health(env: &Env, channel: Channel, path: &'static str, reports: &watch::Sender<Reports>) {
+    let mut client = Grpc::new(channel);
+    loop {
+        let followed = async {
+            client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+            let (request, path) = (Request::new(NodeWatchResourcesRequest {}), PathAndQuery::from_static(path));
+            let mut stream = client.server_streaming(request, path, ProstCodec::default()).await?.into_inner();
+            while let Some(NodeWatchResourcesResponse { devices }) = stream.message().await? {
+                reports.send_modify(|reports| reports.add(devices, env.now()));
+            }
+            Ok::<_, Status>(())
+        };
+        let ended = followed.await;
+        reports.send_replace(Reports::default());
+        tracing::debug!(?ended, "a DRA driver no longer reports the health of its devices");
+        if ended.is_err_and(|status| status.code() == Code::Unimplemented) {
+            return;
+        }
+        tokio::time::sleep(Duration::from_secs(DEVICE_HEALTH_RETRY_S)).await;
     }
 }
 

@@ -1,5 +1,5 @@
-//! Background work for claims, beside the starts of containers: the claims of ended pods are taken back, and devices of
-//! drivers that do not return are no longer offered to the scheduler.
+//! Background work for claims, beside the starts of containers: the claims of ended pods are taken back, devices of
+//! drivers that do not return are no longer offered to the scheduler, and pods report a change of their devices' health.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,6 +18,21 @@ use crate::{
 };
 
 pub async fn follow_forever(shared: Arc<Shared>) {
+    tokio::join!(biased; clean_up_forever(&shared), report_health_forever(&shared));
+}
+
+/// It polls, because a report also changes by expiring.
+async fn report_health_forever(shared: &Shared) {
+    let mut known = Vec::new();
+    loop {
+        tokio::time::sleep(Duration::from_secs(CSI_POLL_S)).await;
+        if std::mem::replace(&mut known, shared.claims.all_health()) != known {
+            shared.report_again(&shared.claims.pods());
+        }
+    }
+}
+
+async fn clean_up_forever(shared: &Shared) {
     let claims = &shared.claims;
     let mut paused: BTreeMap<String, Instant> = BTreeMap::new();
     loop {

@@ -23,7 +23,7 @@ pub struct Device {
 
 impl Device {
     /// An empty request stands for all.
-    fn is_for(&self, request: &str) -> bool {
+    pub fn is_for(&self, request: &str) -> bool {
         request.is_empty() || self.requests.is_empty() || self.requests.iter().any(|name| name == request)
     }
 }
@@ -52,6 +52,11 @@ impl Held {
         Claim { namespace: self.namespace.clone(), uid: uid.to_owned(), name: self.name.clone() }
     }
 
+    /// Each device with the name of its driver.
+    pub fn devices(&self) -> impl Iterator<Item = (&String, &Device)> {
+        self.drivers.iter().flat_map(|(driver, all)| all.iter().flatten().map(move |device| (driver, device)))
+    }
+
     /// The devices of one request, or of all if it is empty.
     pub fn cdi_ids<'h>(&'h self, request: &'h str) -> impl Iterator<Item = &'h String> {
         let all = self.drivers.values().flatten().flatten();
@@ -60,9 +65,7 @@ impl Held {
 
     /// The devices of these requests, as monitoring programs are told of them.
     pub fn listed(&self, requests: &[&str]) -> DynamicResource {
-        let all =
-            self.drivers.iter().flat_map(|(driver, all)| all.iter().flatten().map(move |device| (driver, device)));
-        let own = all.filter(|(_, device)| requests.iter().any(|request| device.is_for(request)));
+        let own = self.devices().filter(|(_, device)| requests.iter().any(|request| device.is_for(request)));
         let listed = own.map(|(driver, device)| ClaimResource {
             cdi_devices: device.cdi_ids.iter().map(|id| CdiDevice { name: id.clone() }).collect(),
             driver_name: driver.clone(),

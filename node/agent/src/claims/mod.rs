@@ -6,6 +6,7 @@
 
 mod driver;
 mod follow;
+mod health;
 mod held;
 mod pod_claims;
 
@@ -19,9 +20,10 @@ use std::{
 
 use driver::Driver;
 pub use follow::follow_forever;
-use held::Held;
+use health::{Health, UNKNOWN};
+use held::{Device, Held};
 use k8s_openapi::api::{
-    core::v1::{Container, Pod},
+    core::v1::{Container, Pod, ResourceHealth, ResourceStatus},
     resource::v1::ResourceClaim,
 };
 use keelstone_client::{Client, Object};
@@ -91,7 +93,7 @@ impl Claims {
     /// # Errors
     /// If none of its versions is known here.
     pub fn install(&self, name: &str, endpoint: &Path, versions: &[String]) -> Result<(), String> {
-        let driver = Driver::new(endpoint, versions)?;
+        let driver = Driver::new(&self.env, endpoint, versions)?;
         let mut state = self.state();
         let known = state.drivers.entry(name.to_owned()).or_default();
         known.retain(|(at, _)| at != endpoint);
@@ -146,6 +148,41 @@ impl Claims {
             Some(held.listed(&pod_claims::requests(pod, container, claim)))
         });
         listed.filter(|claim| !claim.claim_resources.is_empty()).collect()
+    }
+
+    /// The health of the devices that a container has by its `resources.claims`.
+    pub fn health(&self, pod: &Pod, container: &Container) -> Vec<ResourceStatus> {
+        let (claims, state, mut all) = (pod_claims::claims(pod).unwrap_or_default(), self.state(), Vec::new());
+        for claim in &claims {
+            let held = state.held.values().find(|held| is_of(held, pod, claim));
+            let Some((alias, held)) = claim.alias.zip(held) else { continue };
+            for request in pod_claims::requests(pod, container, claim) {
+                let mut by_id = BTreeMap::new();
+                for (driver, device) in held.devices().filter(|(_, device)| device.is_for(request)) {
+                    let id = device.cdi_ids.first().cloned();
+                    let id = id.unwrap_or_else(|| format!("{driver}/{}/{}", device.pool, device.name));
+                    by_id.entry(id).or_insert_with(|| state.health(driver, device, &self.env));
+                }
+                let shown = |(resource_id, (health, message)): (String, Health)| ResourceHealth {
+                    resource_id,
+                    health: Some(health.into()),
+                    message,
+                };
+                let name =
+                    if request.is_empty() { format!("claim:{alias}") } else { format!("claim:{alias}/{request}") };
+                if !by_id.is_empty() {
+                    all.push(ResourceStatus { name, resources: Some(by_id.into_iter().map(shown).collect()) });
+                }
+            }
+        }
+        all
+    }
+
+    /// The health of all devices that pods use here.
+    fn all_health(&self) -> Vec<Health> {
+        let state = self.state();
+        let devices = state.held.values().flat_map(Held::devices);
+        devices.map(|(driver, device)| state.health(driver, device, &self.env)).collect()
     }
 
     fn has(&self, pod: &Pod, claim: &PodClaim<'_>, live: bool) -> bool {
@@ -240,6 +277,11 @@ impl Claims {
 }
 
 impl State {
+    fn health(&self, driver: &str, device: &Device, env: &Env) -> Health {
+        let driver = self.drivers.get(driver).and_then(|known| known.last());
+        driver.map_or(UNKNOWN, |(_, driver)| driver.health(device, env))
+    }
+
     fn withdraw_soon(&mut self, env: &Env) {
         self.withdraw_at = Some(env.now() + Duration::from_secs(DRIVER_RETURN_S_MAX));
     }

@@ -10,7 +10,7 @@ use keelstone_client::Object;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PodClaim<'p> {
     /// The claim's name in the pod's spec; `None` for the one that the scheduler has made for extended resources.
-    alias: Option<&'p str>,
+    pub alias: Option<&'p str>,
     pub name: &'p str,
     /// The claim must have been made for this very pod.
     is_own: bool,

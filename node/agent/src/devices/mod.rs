@@ -12,7 +12,7 @@ use std::{
 };
 
 use given::{choose, Given, Grant};
-use k8s_openapi::api::core::v1::{Container, Pod};
+use k8s_openapi::api::core::v1::{Container, Pod, ResourceHealth, ResourceStatus};
 use keelstone_client::Object;
 use keelstone_env::Env;
 use keelstone_machinery::quantity::Quantity;
@@ -44,6 +44,8 @@ struct State {
     saved: Saved,
     /// By the name of the resource.
     plugins: BTreeMap<String, Plugin>,
+    /// By resource, the devices that its plug-in has last called unhealthy. They stay so when the plug-in goes.
+    unhealthy: BTreeMap<String, BTreeSet<String>>,
     /// By resource, the socket of its plug-in and the task that follows it. One that registers takes the place of the last.
     followed: BTreeMap<String, (PathBuf, tokio::task::JoinHandle<()>)>,
 }
@@ -126,6 +128,30 @@ impl Devices {
             .filter(|grant| grant.pod == pod && grant.container == container)
             .map(listed)
             .collect()
+    }
+
+    /// The health of those devices.
+    pub fn health(&self, pod: &str, container: &str) -> Vec<ResourceStatus> {
+        let (given, state) = (self.of_container(pod, container), self.state());
+        let of_resource = |ContainerDevices { resource_name: name, device_ids }| {
+            let of_device = |resource_id: String| {
+                let is_broken = state.unhealthy.get(&name).is_some_and(|ids| ids.contains(&resource_id));
+                let health = Some(if is_broken { "Unhealthy" } else { "Healthy" }.into());
+                ResourceHealth { resource_id, health, message: None }
+            };
+            ResourceStatus { resources: Some(device_ids.into_iter().map(of_device).collect()), name }
+        };
+        given.into_iter().map(of_resource).collect()
+    }
+
+    /// Takes a plug-in's list of devices. Returns the pods that have a device whose health has changed.
+    fn update(&self, resource: &str, plugin: &Plugin) -> BTreeSet<String> {
+        let broken = plugin.devices.iter().filter(|(_, is_healthy)| !**is_healthy);
+        let (broken, mut state) = (broken.map(|(id, _)| id.clone()).collect::<BTreeSet<_>>(), self.state());
+        let changed = &state.unhealthy.insert(resource.to_owned(), broken.clone()).unwrap_or_default() ^ &broken;
+        state.plugins.insert(resource.to_owned(), plugin.clone());
+        let grants = state.saved.given.0.iter().filter(|grant| grant.resource == resource);
+        grants.filter(|grant| !grant.devices.is_disjoint(&changed)).map(|grant| grant.pod.clone()).collect()
     }
 
     /// The extras that a container gets with the devices that it asks for. `is_here`: the pod still needs its devices.

@@ -115,7 +115,7 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
     tracing::info!(resource, "a device plugin has registered");
     while let Ok(Some(list)) = told.message().await {
         plugin.devices = list.devices.into_iter().map(|device| (device.id, device.health == HEALTHY)).collect();
-        devices.state().plugins.insert(resource.clone(), plugin.clone());
+        shared.report_again(&devices.update(&resource, &plugin));
         shared.csi.in_use.changed();
     }
     tracing::info!(resource, "a device plugin has disconnected");

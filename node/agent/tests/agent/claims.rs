@@ -5,11 +5,16 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
+use futures::channel::mpsc::{unbounded, UnboundedReceiver, UnboundedSender};
 use keelstone_plugin_api::{
     dra::{
         dra_plugin_server::{DraPlugin, DraPluginServer},
         Device, NodePrepareResourceResponse, NodePrepareResourcesRequest, NodePrepareResourcesResponse,
         NodeUnprepareResourceResponse, NodeUnprepareResourcesRequest, NodeUnprepareResourcesResponse,
+    },
+    dra_health::{
+        dra_resource_health_server::{DraResourceHealth, DraResourceHealthServer},
+        DeviceHealth, DeviceIdentifier, HealthStatus, NodeWatchResourcesRequest, NodeWatchResourcesResponse,
     },
     registration::{
         registration_server::{Registration, RegistrationServer},
@@ -33,6 +38,8 @@ struct State {
     calls: Vec<String>,
     /// The driver cannot take any device back.
     is_stuck: bool,
+    /// Leads to the agent that watches the devices' health.
+    health: Option<UnboundedSender<Result<NodeWatchResourcesResponse, Status>>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -58,7 +65,8 @@ impl Driver {
             }
         };
         let (own, door) = (incoming("plugins/d.example/dra.sock"), incoming("plugins_registry/d.example-reg.sock"));
-        tokio::spawn(Server::builder().add_service(DraPluginServer::new(self.clone())).serve_with_incoming(own));
+        let server = Server::builder().add_service(DraResourceHealthServer::new(self.clone()));
+        tokio::spawn(server.add_service(DraPluginServer::new(self.clone())).serve_with_incoming(own));
         tokio::spawn(Server::builder().add_service(RegistrationServer::new(self)).serve_with_incoming(door));
     }
 }
@@ -101,13 +109,27 @@ impl DraPlugin for Driver {
 }
 
 #[tonic::async_trait]
+impl DraResourceHealth for Driver {
+    type NodeWatchResourcesStream = UnboundedReceiver<Result<NodeWatchResourcesResponse, Status>>;
+
+    async fn node_watch_resources(
+        &self,
+        _: Request<NodeWatchResourcesRequest>,
+    ) -> Answer<Self::NodeWatchResourcesStream> {
+        let (sender, stream) = unbounded();
+        self.0.lock().unwrap().health = Some(sender);
+        Ok(Response::new(stream))
+    }
+}
+
+#[tonic::async_trait]
 impl Registration for Driver {
     async fn get_info(&self, _: Request<InfoRequest>) -> Answer<PluginInfo> {
         Ok(Response::new(PluginInfo {
             r#type: "DRAPlugin".into(),
             name: NAME.into(),
             endpoint: "/var/lib/kubelet/plugins/d.example/dra.sock".into(),
-            supported_versions: vec!["v1.DRAPlugin".into(), "v1beta1.DRAPlugin".into()],
+            supported_versions: ["v1.DRAPlugin", "v1beta1.DRAPlugin", "v1.DRAResourceHealth"].map(String::from).into(),
         }))
     }
 
@@ -187,6 +209,31 @@ async fn devices_are_made_ready_once_and_taken_back_after_the_last_pod() {
     world.until("a is gone", || world.api.get("pods", "default", "a").is_none()).await;
     let calls = driver.calls();
     assert!(calls[1..].iter().all(|call| call == "unprepare default/shared"), "{calls:?}");
+}
+
+#[tokio::test]
+async fn a_pod_shows_the_health_of_its_devices_while_their_driver_reports_it() {
+    let (world, driver) = (World::new(), Driver::default());
+    let _agent = agent(&world).await;
+    driver.clone().serve(&world.dir.path().join("kubelet")).await;
+    world.until("the agent watches", || driver.0.lock().unwrap().health.is_some()).await;
+    let reports = driver.0.lock().unwrap().health.take().unwrap();
+    world.pod("a", pod(json!({"name": "gpu", "request": "small"})));
+    claim(&world, &["a"]);
+    let shows = |mut device: Value| {
+        device["resourceID"] = "d.example/gpu=small".into();
+        let expected = json!([{"name": "claim:gpu/small", "resources": [device]}]);
+        world.status("a")["containerStatuses"][0]["allocatedResourcesStatus"] == expected
+    };
+    world.phase("a", "Running").await;
+    assert!(shows(json!({"health": "Unknown"})), "{}", world.status("a"));
+    let device = Some(DeviceIdentifier { pool_name: "pool".into(), device_name: "small".into() });
+    let (health, message) = (HealthStatus::Unhealthy.into(), "too hot".into());
+    let devices = vec![DeviceHealth { device, health, message, health_check_timeout_seconds: 3_600 }];
+    reports.unbounded_send(Ok(NodeWatchResourcesResponse { devices })).unwrap();
+    world.until("it is broken", || shows(json!({"health": "Unhealthy", "message": "too hot"}))).await;
+    drop(reports);
+    world.until("it is unknown again", || shows(json!({"health": "Unknown"}))).await;
 }
 
 #[tokio::test]

@@ -20,6 +20,7 @@ use serde_json::{json, Value};
 use tokio::{
     io::AsyncWriteExt,
     net::{UnixListener, UnixStream},
+    sync::Notify,
 };
 use tonic::{
     transport::{Channel, Endpoint, Server},
@@ -35,6 +36,8 @@ const RESOURCE: &str = "example.com/gpu";
 struct Plugin {
     allocated: Arc<Mutex<Vec<Vec<String>>>>,
     prepared: Arc<Mutex<Vec<Vec<String>>>>,
+    /// Breaks the other one too, and then ends the plug-in's list.
+    breaks: Arc<Notify>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -49,10 +52,12 @@ impl DevicePlugin for Plugin {
 
     async fn list_and_watch(&self, _: Request<Empty>) -> Answer<Self::ListAndWatchStream> {
         let device = |id: &str, health: &str| Device { id: id.into(), health: health.into() };
-        let list = ListAndWatchResponse { devices: vec![device("a", "Unhealthy"), device("b", "Healthy")] };
+        let list = move |of_b| ListAndWatchResponse { devices: vec![device("a", "Unhealthy"), device("b", of_b)] };
+        let breaks = self.breaks.clone();
         let told = async_stream::stream! {
-            yield Ok(list);
-            std::future::pending::<()>().await;
+            yield Ok(list("Healthy"));
+            breaks.notified().await;
+            yield Ok(list("Unhealthy"));
         };
         Ok(Response::new(Box::pin(told)))
     }
@@ -168,6 +173,16 @@ async fn a_device_is_offered_and_given_to_one_pod_at_a_time() {
     world.phase("second", "Running").await;
     assert_eq!(*plugin.allocated.lock().unwrap(), [["b"], ["b"]]);
     assert_eq!(*plugin.prepared.lock().unwrap(), [["b"], ["b"]], "it has asked for that only at its own socket");
+
+    let shows = |health: &str| {
+        let expected = json!([{"name": RESOURCE, "resources": [{"resourceID": "b", "health": health}]}]);
+        world.status("second")["containerStatuses"][0]["allocatedResourcesStatus"] == expected
+    };
+    assert!(shows("Healthy"));
+    plugin.breaks.notify_one();
+    world.until("the pod shows that its device is broken", || shows("Unhealthy")).await;
+    world.until("the plug-in is gone", || status()["capacity"][RESOURCE] == "0").await;
+    assert!(shows("Unhealthy"));
 }
 
 /// As grpc-go calls when it is given a bare path, which tonic cannot be made to do.
