@@ -68,9 +68,12 @@ mod tests {
             let section = PAGE.split("\n## ").find(|section| section.starts_with(verdict)).expect(verdict);
             let rows: Vec<&str> = section.lines().filter(|line| line.starts_with('|')).skip(2).collect();
             for row in &rows {
-                let [_, gate, stage, note, _] = row.split('|').map(str::trim).collect::<Vec<_>>()[..] else {
+                let [_, gate, stage, ref who @ .., note, _] = row.split('|').map(str::trim).collect::<Vec<_>>()[..]
+                else {
                     panic!("not a gate, a stage and a note: {row}");
                 };
+                let is_noticed = matches!(who, ["tenant" | "client" | "operator"]);
+                assert_eq!(is_noticed, verdict == "Missing", "only a missing gate says who notices it: {row}");
                 assert!(verdict == "Served" || !note.is_empty(), "{gate} needs a reason");
                 listed.push(format!("{gate} {stage}"));
             }
