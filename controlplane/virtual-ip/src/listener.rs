@@ -4,6 +4,7 @@ use std::{
     future::Future,
     io,
     net::{IpAddr, SocketAddr},
+    path::Path,
     pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
@@ -49,6 +50,10 @@ pub struct WithVirtualIp {
 impl Net for WithVirtualIp {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
         self.net.connect(host, port).await
+    }
+
+    async fn connect_unix(&self, path: &Path) -> io::Result<BoxedIo> {
+        self.net.connect_unix(path).await
     }
 
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {

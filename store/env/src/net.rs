@@ -14,7 +14,8 @@ pub trait Net: Send + Sync + 'static {
     /// Connects over TCP. `host` is a name or an IP address without brackets.
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo>;
 
-    /// Connects to a Unix socket. A path that starts with a zero byte names an abstract one.
+    /// Connects to a Unix socket. A path that starts with a zero byte names an abstract one. A network that wraps
+    /// another one must pass this call on.
     async fn connect_unix(&self, _path: &Path) -> io::Result<BoxedIo> {
         Err(io::Error::new(io::ErrorKind::Unsupported, "no Unix sockets in this world"))
     }

@@ -80,11 +80,7 @@ pub fn admission(
 /// Reads which resources are encrypted in the store, as a flag names it.
 pub fn encryption(path: Option<&Path>) -> Result<Encryption, Failure> {
     let Some(path) = path else { return Ok(Encryption::default()) };
-    let encryption = Encryption::parse(&read(path)?);
-    // A master's own world has a network of its own, without Unix sockets.
-    encryption
-        .inspect(|own| own.connect(&Env::os()))
-        .map_err(|wrong| Failure::Usage(format!("{}: {wrong}", path.display())))
+    Encryption::parse(&read(path)?).map_err(|wrong| Failure::Usage(format!("{}: {wrong}", path.display())))
 }
 
 /// Reads a kubeconfig that a flag names.

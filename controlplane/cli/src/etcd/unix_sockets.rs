@@ -1,6 +1,6 @@
 //! `unix://` and `unixs://` URLs. As in etcd, `unix://host:port` is a socket of that name in the working directory.
 
-use std::{fs, io, os::unix::fs::FileTypeExt, sync::Arc};
+use std::{fs, io, os::unix::fs::FileTypeExt, path::Path, sync::Arc};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Env, Listener, Net};
@@ -30,6 +30,10 @@ impl Net for WithSockets {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(io::ErrorKind::ConnectionRefused.into()),
             Err(error) => Err(error),
         }
+    }
+
+    async fn connect_unix(&self, path: &Path) -> io::Result<BoxedIo> {
+        self.net.connect_unix(path).await
     }
 
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {

@@ -47,6 +47,10 @@ impl Net for FromOwnAddress {
         Ok(Box::new(socket.connect((address, port).into()).await?))
     }
 
+    async fn connect_unix(&self, path: &Path) -> io::Result<BoxedIo> {
+        self.net.connect_unix(path).await
+    }
+
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {
         self.net.bind(address).await
     }

@@ -1,6 +1,6 @@
 //! TLS to members whose certificates are self-signed (`--peer-auto-tls`): it encrypts, and authenticates nobody.
 
-use std::{io, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Env, Listener, Net, TlsConnector};
@@ -23,6 +23,10 @@ impl Net for UnverifiedNet {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
         let io = self.net.connect(host, port).await?;
         Ok(self.tls.connect(io, host).await?.io)
+    }
+
+    async fn connect_unix(&self, path: &Path) -> io::Result<BoxedIo> {
+        self.net.connect_unix(path).await
     }
 
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {

@@ -1,5 +1,6 @@
 use std::{
     io,
+    path::Path,
     pin::Pin,
     sync::{atomic::Ordering::Relaxed, Arc},
     task::{Context, Poll},
@@ -22,6 +23,10 @@ impl Net for MeteredNet {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
         let io = self.net.connect(host, port).await?;
         Ok(Box::new(MeteredIo { io, traffic: Arc::clone(&self.traffic) }))
+    }
+
+    async fn connect_unix(&self, path: &Path) -> io::Result<BoxedIo> {
+        self.net.connect_unix(path).await
     }
 
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {
