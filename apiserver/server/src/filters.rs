@@ -219,7 +219,8 @@ async fn authenticate_and_impersonate(state: &State, caller: &Caller, context: &
     // On the heap, because few requests need it.
     let impersonation = Box::pin(Impersonation::authorize(&state.authorizer, &request, &wanted)).await?;
     if let Some(trail) = &context.trail {
-        trail.impersonate(&impersonation);
+        trail.impersonate(&impersonation.user);
+        impersonation.constraint.iter().for_each(|verb| trail.constrain_impersonation(verb));
     }
     Ok(impersonation.user)
 }

@@ -20,7 +20,7 @@ use std::{
 use bytes::Bytes;
 use http::{header, HeaderMap, HeaderValue, Response};
 use http_body_util::BodyExt;
-use keelstone_access::{authn::Impersonation, User};
+use keelstone_access::User;
 use keelstone_env::Env;
 use keelstone_machinery::{
     meta,
@@ -269,11 +269,13 @@ impl Trail {
     }
 
     /// The user acts as another one.
-    pub fn impersonate(&self, impersonation: &Impersonation) {
-        let event = &mut self.lock().event;
-        event.impersonated_user = Some(event::user(&impersonation.user));
-        event.authentication_metadata =
-            impersonation.constraint.as_ref().map(|verb| serde_json::json!({"impersonationConstraint": verb}));
+    pub fn impersonate(&self, user: &User) {
+        self.lock().event.impersonated_user = Some(event::user(user));
+    }
+
+    /// The verb of the constrained mode that has allowed that.
+    pub(crate) fn constrain_impersonation(&self, verb: &str) {
+        self.lock().event.authentication_metadata = Some(serde_json::json!({"impersonationConstraint": verb}));
     }
 
     /// A note of authorization or admission.
