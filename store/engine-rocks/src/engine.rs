@@ -256,9 +256,15 @@ impl Engine for RocksEngine {
         let mut options = CompactOptions::default();
         // Automatic compactions go on: without them writes would wait.
         options.set_exclusive_manual_compaction(false);
+        // RocksDB's C interface drops a compaction's result.
+        let failures = || self.db.property_int_value("rocksdb.background-errors").map_err(error);
+        let earlier_failures = failures()?;
         for column in Column::ALL {
             let whole = (None::<&[u8]>, None::<&[u8]>);
             self.db.compact_range_cf_opt(column_handle(&self.db, column)?, whole.0, whole.1, &options);
+        }
+        if failures()? != earlier_failures {
+            return Err(EngineError::Other(format!("a compaction has failed: see {}/LOG", self.db.path().display())));
         }
         Ok(())
     }

@@ -82,3 +82,25 @@ fn a_lost_table_of_many_is_called_damage_when_it_is_read() {
     let errors: Vec<EngineError> = (0..TABLES).filter_map(|key| engine.get(Column::Revisions, &[key]).err()).collect();
     assert!(!errors.is_empty() && errors.iter().all(|error| matches!(error, EngineError::Corrupt(_))), "{errors:#?}");
 }
+
+#[test]
+fn reclaiming_fails_if_its_compaction_fails() {
+    let root = tempfile::tempdir().unwrap();
+    let engine = RocksEngine::open(root.path(), RocksOptions::default()).unwrap();
+    for round in 0..2 {
+        let mut batch = Batch::default();
+        // Tables that do not overlap would only be moved, not read.
+        batch.put(Column::Revisions, vec![0], vec![round]);
+        batch.put(Column::Revisions, vec![1], vec![round]);
+        engine.write(batch).unwrap();
+        engine.flush().unwrap();
+    }
+    let paths = fs::read_dir(root.path()).unwrap().map(|entry| entry.unwrap().path());
+    for path in paths.filter(|path| path.extension().is_some_and(|end| end == "sst")) {
+        let mut table = fs::read(&path).unwrap();
+        table[0] ^= 1;
+        fs::write(path, table).unwrap();
+    }
+    let error = engine.reclaim().unwrap_err().to_string();
+    assert!(error.contains("a compaction has failed"), "{error}");
+}
