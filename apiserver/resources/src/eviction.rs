@@ -53,4 +53,12 @@ mod tests {
         mark(&mut pod, 0);
         assert_eq!(pod["status"]["conditions"][0]["reason"], "EvictionByEvictionAPI");
     }
+
+    #[test]
+    #[allow(deprecated)]
+    fn only_a_running_pod_has_work_to_lose() {
+        for (phase, has_work) in [("Running", true), ("Failed", false), ("Pending", false)] {
+            assert_eq!(must_mark(&json!({"status": {"phase": phase}})), has_work, "{phase}");
+        }
+    }
 }
