@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_machinery::{codec, meta};
+use keelstone_machinery::codec;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -149,7 +149,7 @@ fn add_step(steps: &mut Vec<Step>, step: FileStep, number: usize, folder: &Path)
         (Some((action, value)), None) => {
             let objects = match value {
                 Value::String(file) => objects(&folder.join(file))?,
-                object => vec![checked(object)?],
+                object => codec::decode_manifests(object.to_string().as_bytes())?,
             };
             let actions = objects.into_iter().map(|object| (action, object)).collect();
             steps.push(Step { number, actions, waits: Vec::new() });
@@ -180,13 +180,6 @@ fn objects(path: &Path) -> Result<Vec<Value>, String> {
 
 fn documents(path: &Path) -> Result<Vec<Value>, String> {
     codec::decode_manifests(read(path)?.as_bytes()).map_err(|mistake| format!("{}: {mistake}", path.display()))
-}
-
-fn checked(object: Value) -> Result<Value, String> {
-    match [meta::api_version(&object), meta::kind(&object), meta::name(&object)].contains(&"") {
-        true => Err("each object needs apiVersion, kind and metadata.name".into()),
-        false => Ok(object),
-    }
 }
 
 #[cfg(test)]
