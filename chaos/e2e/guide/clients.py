@@ -6,10 +6,12 @@ import re
 import socket
 import threading
 import time
+import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from itertools import cycle
 
 from api import API_PORT, Api
 from machines import VIRTUAL_IP, Fault, Machine, eventually, expect
@@ -69,6 +71,8 @@ class Visitor(Client):
             self._visit = int(found[1])
             self.answers += 1
             self.slowest_s = max(self.slowest_s, time.monotonic() - begun)
+        except urllib.error.HTTPError as error:
+            self._failures.append(f"{time.strftime('%T')} {error}: {error.read().decode()}")
         except (OSError, http.client.HTTPException) as error:
             self._failures.append(f"{time.strftime('%T')} {error}")
 
@@ -80,10 +84,11 @@ class Visitor(Client):
 
 
 class Writer(Client):
-    """Creates ConfigMaps through the virtual IP, with the kubeconfig of the first of `masters` that has one."""
+    """Creates ConfigMaps at the addresses in turn, with the kubeconfig of the first of `masters` that has one."""
 
-    def __init__(self, masters: Callable[[], list[Machine]]) -> None:
+    def __init__(self, masters: Callable[[], list[Machine]], addresses: Iterable[str] = (VIRTUAL_IP,)) -> None:
         self.masters = masters
+        self._addresses = cycle(addresses)
         self.api = Api.of_admin(masters()[0])
         self.acknowledged: list[str] = []
         self.revision = 0
@@ -104,7 +109,7 @@ class Writer(Client):
         self._tried += 1
         name = f"write-{self._tried}"
         try:
-            code, text = self.api.ask(WRITES, {"metadata": {"name": name}}, within_s=2)
+            code, text = self.api.ask(WRITES, {"metadata": {"name": name}}, next(self._addresses), within_s=2)
         except OSError as error:
             code, text = 0, repr(error)
         if code == 201:

@@ -11,13 +11,15 @@ import sys
 import time
 from collections.abc import Callable
 from functools import partial
+from itertools import product
 from pathlib import Path
 
 import subnets
 from api import Api
+from cases import Cases
 from clients import Visitor, Writer
-from machines import ADMIN_KUBECONFIG, BED, BROKEN, VIRTUAL_IP, Machine, demand, eventually, join_lines, run, say
-from recovery import IMAGE, M1, M2, M3, MACHINES, W1, W2, apply, is_healthy, is_refused, kubectl, line, run_cases
+from machines import ADMIN_KUBECONFIG, BED, VIRTUAL_IP, Machine, demand, eventually, join_lines, run, say
+from recovery import IMAGE, M1, M2, M3, MACHINES, W1, W2, apply, is_healthy, is_refused, kubectl, line
 
 HERE = Path(__file__).resolve().parent
 W3 = Machine("w3", "10.0.0.23")
@@ -25,12 +27,7 @@ MASTERS = [M1, M2, M3]
 CONFIG = "/etc/keelstone/config.yaml"
 KUBECTL = f"/mnt/kubectl --kubeconfig {ADMIN_KUBECONFIG}"
 EXEC_SAMPLES = 15
-CASES: dict[str, Callable[[], None]] = {}
-
-
-def case(function: Callable[[], None]) -> Callable[[], None]:
-    CASES[function.__name__.replace("_", "-")] = function
-    return function
+CASES = Cases()
 
 
 def install(masters: list[Machine], workers: list[Machine], flags: str = "") -> None:
@@ -81,7 +78,7 @@ def visit(address: str) -> Visitor:
     return Visitor(address)
 
 
-def start_webhook(master: Machine, worker: Machine) -> None:
+def start_webhook(master: Machine, worker: Machine, **spec: object) -> None:
     """It is asked about the ConfigMaps that have its name as a label."""
     name = f"hook-{worker}"
     subject = f"-subj /CN={name} -addext subjectAltName=DNS:{name}.default.svc"
@@ -92,7 +89,7 @@ def start_webhook(master: Machine, worker: Machine) -> None:
         "command": ["python3", "-c", (HERE / "webhook.py").read_text()],
         "volumeMounts": [{"name": "tls", "mountPath": "/tls"}],
     }
-    apply(master, pod_on(worker, name, container, volumes=[{"name": "tls", "secret": {"secretName": name}}]))
+    apply(master, pod_on(worker, name, container, volumes=[{"name": "tls", "secret": {"secretName": name}}], **spec))
     kubectl(master, f"expose pod {name} --port 443 --target-port 8443")
     ca = base64.b64encode((BED / "shared/tls.crt").read_bytes()).decode()
     hook = {
@@ -142,7 +139,30 @@ def compare_exec(master: Machine, direct: Machine, hidden: Machine) -> None:
     say(f"    kubectl exec, median of {EXEC_SAMPLES}: {medians[0]:.0f} ms directly, {medians[1]:.0f} ms by the tunnel")
 
 
-@case
+def use(machine: Machine, program: str) -> None:
+    machine.run(f"ln -sf /mnt/{program} /usr/local/bin/keelstone").ok()
+
+
+def restart_in_turn(machines: list[Machine], program: str, *checks: Callable[[], None]) -> None:
+    """As docs/guides/upgrade.md says, with the checks after each machine."""
+    for machine in machines:
+        say(f"    {machine} restarts with {program}")
+        use(machine, program)
+        unit = "keelstone-server" if machine.name.startswith("m") else "keelstone-agent"
+        machine.run(f"keelstone preflight; systemctl restart {unit}").ok()
+        for check in checks:
+            check()
+
+
+def cut_power_of_leader(masters: list[Machine]) -> Machine:
+    name = json.loads(masters[0].run("keelstone status -o json").out)["controllersLeader"]
+    say(f"    {name} loses power")
+    leader = next(master for master in masters if master.name == name)
+    leader.off()
+    return leader
+
+
+@CASES.add
 def routed_subnets_and_nat() -> None:
     subnets.reset()
     m1, m2, m3, w1, w2 = (subnets.move(machine, f"10.0.{n}.11") for n, machine in enumerate(MACHINES, 1))
@@ -166,10 +186,8 @@ def routed_subnets_and_nat() -> None:
     with visitor.paused():
         compare_exec(m1, w1, hidden)
 
-    leader = json.loads(m1.run("keelstone status -o json").out)["controllersLeader"]
-    say(f"    {leader} loses power")
-    Machine(leader, "").off()
-    masters = [master for master in (m1, m2, m3) if master.name != leader]
+    leader = cut_power_of_leader([m1, m2, m3])
+    masters = [master for master in (m1, m2, m3) if master != leader]
     for master in masters:
         reaches(master, w1)
         reaches(master, hidden)
@@ -192,7 +210,7 @@ def routed_subnets_and_nat() -> None:
     visitor.end()
 
 
-@case
+@CASES.add
 def settings_change_on_a_running_cluster() -> None:
     install(MASTERS, [W1], f"--virtual-ip {VIRTUAL_IP}")
     start_server(M1, W1)
@@ -208,9 +226,12 @@ def settings_change_on_a_running_cluster() -> None:
     demand([master.processes() for master in MASTERS] == before, "refused settings restart nothing")
 
     configure(M2, {"load-balancer-range": "10.0.0.64/27", "quota-backend-bytes": "1Gi", "ingress": True})
-    configure(M3, {"dns-hosts": {"db.corp": "10.0.0.64"}})
+    configure(M3, {"dns-hosts": {"db.corp": "10.0.0.64"}, "pod-network-vxlan": True})
     kubectl(M1, "expose pod w1 --port 80 --type LoadBalancer")
     eventually("the name leads to the load balancer", lambda: fetch(M1, W1, "db.corp") == "w1", 120)
+    pod = kubectl(M1, "get pod w1 -o 'jsonpath={.status.podIP}'")
+    tunneled = f"ip route get {pod} | grep keelstone-vx4; curl -sS -m 2 {pod}"
+    eventually("a master reaches the pod through VXLAN", lambda: M1.run(tunneled).ok())
     ask_ingress = f"curl -sI -m 2 {W1.address}:10080"
     eventually("the worker serves Ingresses", lambda: " 404 " in run(ask_ingress).out)
 
@@ -228,7 +249,7 @@ def settings_change_on_a_running_cluster() -> None:
     demand(restarts == "0", "the pod has kept running")
 
 
-@case
+@CASES.add
 def chosen_ranges_and_dual_stack() -> None:
     for number, machine in enumerate([M1, W1, W2], 1):
         machine.run(f"ip address add fd00::{number}/64 dev eth0 nodad; ip -6 route add default via fd00::ffff").ok()
@@ -245,20 +266,14 @@ def chosen_ranges_and_dual_stack() -> None:
     is_refused(W3, f"systemctl enable --now containerd; /mnt/keelstone-old {line(M1).split(' ', 1)[1]}", "ranges")
 
 
-@case
+@CASES.add
 def upgrade_and_rollback() -> None:
     def switch(machines: list[Machine], program: str) -> None:
-        for machine in machines:
-            unit = "keelstone-server" if machine in MASTERS else "keelstone-agent"
-            say(f"    {machine} restarts with {program}")
-            machine.run(f"ln -sf /mnt/{program} /usr/local/bin/keelstone; keelstone preflight").ok()
-            machine.run(f"systemctl restart {unit}").ok()
-            writer.check()
-            visitor.check()
+        restart_in_turn(machines, program, writer.check, visitor.check)
         reaches(M2, W1)
 
     for machine in MACHINES:
-        machine.run("ln -sf /mnt/keelstone-old /usr/local/bin/keelstone").ok()
+        use(machine, "keelstone-old")
     install(MASTERS, [W1, W2], f"--virtual-ip {VIRTUAL_IP} --load-balancer-range 10.0.0.64/27")
     start_application(M1)
     start_server(M1, W1)
@@ -298,5 +313,51 @@ def upgrade_and_rollback() -> None:
     say(f"    {visitor.answers} visits answered; none of {len(writer.acknowledged)} acknowledged writes is lost")
 
 
+@CASES.add
+def upgrade_and_rollback_across_subnets() -> None:
+    """0.2.0 has neither VXLAN nor tunnels. It runs the application on two workers that share a link, and its masters
+    reach only those workers' own addresses. All else must begin to work with the upgrade."""
+
+    def switch(machines: list[Machine], program: str) -> None:
+        restart_in_turn(machines, program, writer.check, visitor.check, partial(reaches, m2, W1))
+
+    subnets.reset()
+    m1, m2, m3 = masters = [subnets.move(master, f"10.0.{n}.11") for n, master in enumerate(MASTERS, 1)]
+    hidden = subnets.move(W3, "192.168.1.5", is_behind_nat=True)
+    workers = [W1, W2, hidden]
+    for machine in masters + workers:
+        use(machine, "keelstone-old")
+    install(masters, workers)
+    eventually("the hidden worker is cordoned", lambda: kubectl(m1, f"cordon {hidden}"))
+    start_application(m1)
+    for worker in workers:
+        start_server(m1, worker)
+        start_webhook(m1, worker, hostNetwork=worker == W1)
+    visitor = visit(f"{W1.address}:30080")
+    writer = Writer(lambda: masters, [master.address for master in masters])
+
+    switch(masters + workers, "keelstone")
+    leader = cut_power_of_leader(masters)
+    for master, worker in product(set(masters) - {leader}, workers):
+        reaches(master, worker)
+    leader.start()
+    subnets.move(leader, leader.address)
+    writer.check()
+
+    switch(workers + masters, "keelstone-old")
+    is_healthy(m1)
+    kubectl(m1, "rollout restart deployment/web")
+    eventually("the old release replaces pods", lambda: kubectl(m1, "rollout status deployment/web"), 200)
+
+    switch(masters + workers, "keelstone")
+    for master, worker in product(masters, workers):
+        reaches(master, worker)
+    restarts = kubectl(m1, "get pods w1 w2 w3 -o 'jsonpath={..restartCount}'")
+    demand(restarts == "0 0 0", f"the pods have kept running: {restarts}")
+    writer.end()
+    visitor.end()
+    say(f"    {visitor.answers} visits answered; none of {len(writer.acknowledged)} acknowledged writes is lost")
+
+
 if __name__ == "__main__":
-    sys.exit(run_cases(CASES, [*MACHINES, W3], sys.argv[1:]) or bool(BROKEN))
+    sys.exit(CASES.run([*MACHINES, W3], sys.argv[1:]))

@@ -11,13 +11,13 @@ import json
 import os
 import sys
 import time
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 from api import Api
 from bucket import configure_s3, start_s3
-from machines import ADMIN_KUBECONFIG, BED, PKI, VIRTUAL_IP, Fault, Machine, demand, eventually, join_lines, run, say
+from cases import Cases
+from machines import ADMIN_KUBECONFIG, BED, PKI, VIRTUAL_IP, Machine, demand, eventually, join_lines, run
 
 RELEASED = Path(__file__).resolve().parents[3] / "controlplane/cli/tests/members/released/270713b7-init.tar.gz"
 M1, M2, M3 = (Machine(f"m{n}", f"10.0.0.1{n}") for n in range(1, 4))
@@ -28,12 +28,7 @@ RESTORE = "keelstone restore backup --key-file recovery.key"
 # For its busybox.
 IMAGE = "registry.k8s.io/pause:3.6"
 HOLLOW = "mkdir -p /etc/keelstone; echo 'agent: {runtime: hollow}' >/etc/keelstone/config.yaml"
-CASES: dict[str, Callable[[], None]] = {}
-
-
-def case(function: Callable[[], None]) -> Callable[[], None]:
-    CASES[function.__name__.replace("_", "-")] = function
-    return function
+CASES = Cases()
 
 
 def kubectl(master: Machine, words: str) -> str:
@@ -103,7 +98,7 @@ def is_refused(machine: Machine, command: str, reason: str) -> None:
     demand(result.status != 0 and reason in result.err, f"it is refused with {reason!r}: {result}")
 
 
-@case
+@CASES.add
 def workers_follow_a_restore() -> None:
     def policy(egress: list[object]) -> object:
         spec = {"podSelector": {"matchLabels": {"app": "caged"}}, "policyTypes": ["Egress"], "egress": egress}
@@ -131,7 +126,7 @@ def workers_follow_a_restore() -> None:
     is_healthy(M1)
 
 
-@case
+@CASES.add
 def old_masters_reboot() -> None:
     cluster([M1, M2, M3], [])
     time.sleep(2)
@@ -171,7 +166,7 @@ def encrypt_with(masters: list[Machine], *keys: str) -> None:
         eventually(f"{master} is ready", partial(Api.of_admin(master).text, "/readyz", master.address))
 
 
-@case
+@CASES.add
 def the_key_of_secrets_is_rotated() -> None:
     def are_readable() -> None:
         eventually("the Secrets can be read", lambda: kubectl(M1, "get secrets -o yaml").count("c2VjcmV0") == 3)
@@ -199,7 +194,7 @@ def the_key_of_secrets_is_rotated() -> None:
         are_readable()
 
 
-@case
+@CASES.add
 def a_master_was_down_at_the_moment() -> None:
     """Its copy in the bucket gets furthest in the end, and lacks what was written before the moment."""
     start_s3()
@@ -234,7 +229,7 @@ def a_master_was_down_at_the_moment() -> None:
     demand(found == {"first", "before"}, f"exactly the writes before the moment are restored: {found}")
 
 
-@case
+@CASES.add
 def one_backup_is_restored_twice() -> None:
     def revision(name: str) -> int:
         return int(kubectl(M1, f"create configmap {name} -o 'jsonpath={{.metadata.resourceVersion}}'"))
@@ -252,7 +247,7 @@ def one_backup_is_restored_twice() -> None:
     runs(M1, pod("second", "sleep 1d"))
 
 
-@case
+@CASES.add
 def a_worker_changes_its_address() -> None:
     def starts() -> int:
         return len(kubectl(M1, "exec db -- cat /data/starts").split())
@@ -279,7 +274,7 @@ def a_worker_changes_its_address() -> None:
     is_healthy(M1)
 
 
-@case
+@CASES.add
 def masters_change_their_addresses() -> None:
     cluster([M1], [W1])
     kubectl(M1, "create configmap kept")
@@ -295,7 +290,7 @@ def masters_change_their_addresses() -> None:
     runs(third, pod("new", "sleep 1d"))
 
 
-@case
+@CASES.add
 def a_worker_cannot_pose_as_the_api() -> None:
     cluster([M1], [])
     for address in ("::ffff:10.96.0.1", f"::ffff:{M1.address}", f"::ffff:{VIRTUAL_IP}"):
@@ -306,7 +301,7 @@ def a_worker_cannot_pose_as_the_api() -> None:
     kubectl(M1, "--tls-server-name api.example.test get namespaces")
 
 
-@case
+@CASES.add
 def a_rotation_shuts_out_old_copies() -> None:
     cluster([M1, M2], [W1])
     old_line = line(M1, "--master")
@@ -325,7 +320,7 @@ def a_rotation_shuts_out_old_copies() -> None:
     runs(M1, pod("after", "sleep 1d"))
 
 
-@case
+@CASES.add
 def a_wrong_restore_changes_nothing() -> None:
     cluster([M1], [W1])
     kubectl(M1, "create configmap before")
@@ -355,7 +350,7 @@ def a_wrong_restore_changes_nothing() -> None:
     runs(M1, pod("new", "sleep 1d"))
 
 
-@case
+@CASES.add
 def the_backup_is_older_than_a_worker() -> None:
     cluster([M1], [])
     keep_backup(M1)
@@ -371,7 +366,7 @@ def the_backup_is_older_than_a_worker() -> None:
     demand(ranges == ["10.88.1.0/24", "10.88.2.0/24"], f"each worker has its own pod range: {ranges}")
 
 
-@case
+@CASES.add
 def the_files_of_a_release_are_used() -> None:
     def goes_on(name: str) -> None:
         eventually("the Secret is read", lambda: "w6l0w6k=" in kubectl(M1, "get secret word -o yaml"))
@@ -391,26 +386,5 @@ def the_files_of_a_release_are_used() -> None:
     goes_on("restored")
 
 
-def run_cases(cases: dict[str, Callable[[], None]], machines: list[Machine], names: list[str]) -> int:
-    if unknown := [name for name in names if name not in cases]:
-        sys.exit(f"there is no case {unknown[0]}; name some of: {' '.join(cases)}")
-    failed = []
-    for number, name in enumerate(names or cases):
-        say(name)
-        for machine in machines:
-            if number == 0:
-                machine.add()
-            else:
-                (BED / "machines" / machine.name / "address").write_text(machine.address + "\n")
-                machine.wipe()
-        try:
-            cases[name]()
-        except (Fault, OSError) as fault:
-            say(f"FAILED at {time.strftime('%T')}: {fault}")
-            failed.append(name)
-    say(f"FAILED: {' '.join(failed)}" if failed else f"all {len(names or cases)} cases have ended well")
-    return 1 if failed else 0
-
-
 if __name__ == "__main__":
-    sys.exit(run_cases(CASES, MACHINES, sys.argv[1:]))
+    sys.exit(CASES.run(MACHINES, sys.argv[1:]))

@@ -8,6 +8,7 @@ add chain inet router sources { type filter hook prerouting priority raw; }
 add chain inet router hidden { type filter hook forward priority filter; }
 add chain inet router nat { type nat hook postrouting priority srcnat; }
 flush table inet router
+add rule inet router hidden iifname br0 oifname != br0 ip saddr != 10.0.0.0/24 drop
 """
 
 
