@@ -114,25 +114,24 @@ impl<'a> Writer<'a> {
         let drops_fields = |last: &&Entry| last.api_version != mine.api_version || !mine.fields.covers(&last.fields);
         let dropping = last.as_ref().filter(drops_fields);
         let owners = dropping.map(|_| [&entries[..], std::slice::from_ref(&mine)].concat()).unwrap_or_default();
-        let mut after = self.prune(merge(node, &before, &config), dropping, &owners).await?;
-        let after_as_go = match schema.is_custom() || dropping.is_some_and(|last| last.api_version != mine.api_version)
-        {
-            true => zeros::as_go(schema, after.clone()),
-            // Without a conversion, Kubernetes compares the result before Go's types have read it. The configuration's
-            // zeros then count, and so does the removal of a struct that Go always writes.
-            false => self.prune(merge(node, &before_as_go, &config), dropping, &owners).await?,
-        };
-        let own = self.reach(compare(node, &before_as_go, &after_as_go));
-        let changes = self.in_all_versions(own, &before, &after, &entries).await?;
+        // Kubernetes compares the result before Go's types have read it. The configuration's zeros then count, and so does
+        // the removal of a struct that Go always writes.
+        let mut after = self.prune(merge(node, &before_as_go, &config), dropping, &owners).await?;
+        let is_unchanged = after == before_as_go;
+        let own = self.reach(compare(node, &before_as_go, &after));
+        let changes = self.in_all_versions(own, &before_as_go, &after, &entries).await?;
         if !force {
             self.check_conflicts(&entries, &changes, &before_as_go)?;
         }
         disown(&mut entries, &changes);
+        // Go's zeros are not stored: new parts are spelled as in the configuration, and the others as before.
+        zeros::spell_like(schema, &mut after, &config);
         schema.finish_applied(&mut after)?;
         zeros::spell_like(schema, &mut after, &before);
+        zeros::keep_same_status(schema, &mut after, &before);
         managed::strip(&mut mine.fields);
         let is_repeated = last.as_ref().is_some_and(|last| last.fields == mine.fields) && after == before;
-        if is_repeated || after_as_go == before_as_go {
+        if is_repeated || is_unchanged {
             mine.time = last.map(|last| last.time).unwrap_or_default();
         }
         entries.push(mine);

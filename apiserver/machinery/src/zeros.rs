@@ -105,6 +105,15 @@ pub fn has_same_status(schema: &Schema, new: &Value, old: &Value) -> bool {
     is_same_field(facts, field.filter(|_| !schema.is_custom()), new, old)
 }
 
+/// Gives `new` the status of `old` if only their empty values differ.
+pub(crate) fn keep_same_status(schema: &Schema, new: &mut Value, old: &Value) {
+    let is_respelled = new.get("status") != old.get("status") && has_same_status(schema, new, old);
+    if let Some(new) = new.as_object_mut().filter(|_| is_respelled) {
+        new.remove("status");
+        new.extend(old.get("status").map(|status| ("status".into(), status.clone())));
+    }
+}
+
 fn is_same_field(facts: &Facts, field: Option<&FieldFacts>, new: Option<&Value>, old: Option<&Value>) -> bool {
     match (field, new, old) {
         (Some(field), Some(new), Some(old)) => is_same(facts, &field.shape, new, old),

@@ -45,6 +45,20 @@ fn a_first_apply_creates_and_owns() {
 }
 
 #[test]
+fn an_apply_neither_adds_nor_removes_stored_zeros() {
+    let spec = |image: &str| {
+        let containers = [json!({"name": "c", "image": image, "tty": false})];
+        json!({"template": {"spec": {"hostNetwork": false, "containers": containers}}})
+    };
+    let mut live = applied(None, spec("i:1"), "me").unwrap();
+    assert_eq!((&live["spec"], live.get("status")), (&spec("i:1"), None));
+    live["status"] = json!({"replicas": 0, "conditions": []});
+    let without_zeros = json!({"template": {"spec": {"containers": [{"name": "c", "image": "i:2"}]}}});
+    let changed = applied(Some(&live), without_zeros, "me").unwrap();
+    assert_eq!((&changed["spec"], &changed["status"]), (&spec("i:2"), &live["status"]));
+}
+
+#[test]
 fn conflicts_name_managers_and_fields() {
     let mut live = config(json!({"replicas": 1, "paused": true}));
     track_update(&deployment(), None, &mut live, "kubectl-create", "", T1);
