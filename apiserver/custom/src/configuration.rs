@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{facts::ListType, field::Step};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::{
-    embedded, lists,
+    embedded,
     schema::{Additional, Schema},
 };
 
@@ -39,10 +39,9 @@ fn walk(schema: &Schema, is_open: bool, value: &Value, at: &Step) -> Result<(), 
         ("array", Value::Array(list)) => {
             // The check of keys sees only lists that are fields.
             if matches!(at, Step::Index(..)) && schema.list != ListType::Atomic {
-                let key = |item: &Value| if schema.keys.is_empty() { item.clone() } else { lists::keys(schema, item) };
-                let keys: BTreeSet<String> = list.iter().map(|item| key(item).to_string()).collect();
-                if keys.len() < list.len() || list.contains(&Value::Null) {
-                    return wrong(at, "associative list has a null or duplicate element");
+                let keys: BTreeSet<String> = list.iter().filter_map(|item| key(schema, item)).collect();
+                if keys.len() < list.len() {
+                    return wrong(at, "associative list has an element that is null, lacks all keys or is a duplicate");
                 }
             }
             let Some(items) = &schema.items else { return Ok(()) };
@@ -57,4 +56,15 @@ fn walk(schema: &Schema, is_open: bool, value: &Value, at: &Step) -> Result<(), 
         ("string", Value::Bool(_) | Value::Number(_)) if !schema.checks.format.is_empty() => Ok(()),
         (kind, _) => wrong(at, &format!("expected {kind}, got {value}")),
     }
+}
+
+/// What tells an item of this list from the others, if it has that. A key that it leaves out has its default.
+fn key(list: &Schema, item: &Value) -> Option<String> {
+    if list.keys.is_empty() {
+        return (!item.is_null()).then(|| item.to_string());
+    }
+    let (item, fields) = (item.as_object()?, &list.items.as_ref()?.properties);
+    let key = |name: &String| Some((name.clone(), item.get(name).or(fields.get(name)?.default.as_ref())?.clone()));
+    let keys: Map<String, Value> = list.keys.iter().filter_map(key).collect();
+    (!keys.is_empty()).then(|| Value::Object(keys).to_string())
 }
