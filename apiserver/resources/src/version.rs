@@ -123,4 +123,13 @@ impl Convert for Both {
         }
         Ok(objects)
     }
+
+    /// A conversion may lose parts of a spec, such as the order of an autoscaler's metrics. The same generation means
+    /// that the write has not changed the spec.
+    fn restore(&self, new: &mut Value, old: &Value) {
+        let is_same = meta::generation(old) > 0 && meta::generation(new) == meta::generation(old);
+        if let Some(spec) = old.get("spec").filter(|_| is_same) {
+            new["spec"] = spec.clone();
+        }
+    }
 }

@@ -19,6 +19,9 @@ pub trait Convert: Send + Sync + 'static {
     /// # Errors
     /// 500 for what cannot be converted.
     async fn convert(&self, objects: Vec<Value>, api_version: &str) -> ApiResult<Vec<Value>>;
+
+    /// Gives an updated object back what the way through another version has changed. Both are in the stored version.
+    fn restore(&self, _new: &mut Value, _old: &Value) {}
 }
 
 /// The objects of a resource in another version than the one in which they are stored. All above it (registry, admission,
@@ -169,12 +172,16 @@ struct Converting<'a> {
 #[async_trait]
 impl Update for Converting<'_> {
     async fn update(&mut self, current: Option<&StoredObject>) -> ApiResult<Verdict> {
-        let current = match current {
+        let shown = match current {
             Some(current) => Some(self.storage.shown_one(current.clone()).await?),
             None => None,
         };
-        Ok(match self.update.update(current.as_ref()).await? {
-            Verdict::Write { object, ttl_s } => Verdict::Write { object: self.storage.to_store(object).await?, ttl_s },
+        Ok(match self.update.update(shown.as_ref()).await? {
+            Verdict::Write { object, ttl_s } => {
+                let mut object = self.storage.to_store(object).await?;
+                current.into_iter().for_each(|old| self.storage.convert.restore(&mut object, &old.tree()));
+                Verdict::Write { object, ttl_s }
+            }
             other => other,
         })
     }
