@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::{
     account, always_pull, claim_resize, default_class, devices, event_rate::EventRate, external_ips, in_use,
-    ingress_proxy, limit_range, namespace, node, node_features, pod_defaults, pod_security::PodSecurity,
-    policy::Policies, rbac, runtime_class, signers, topology, AdmissionConfig, Notes, OptionalPlugins,
+    ingress_proxy, limit_range, namespace, node, pod_defaults, pod_resize, pod_security::PodSecurity, policy::Policies,
+    rbac, runtime_class, signers, topology, AdmissionConfig, Notes, OptionalPlugins,
 };
 use crate::{
     authz::{Authorizer, Rbac, Rights},
@@ -82,9 +82,9 @@ impl Request {
 
 /// The plugins that are on: NamespaceLifecycle, LimitRanger, ServiceAccount, DefaultTolerationSeconds, Priority,
 /// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection,
-/// PersistentVolumeClaimResize, PodSecurity, PodTopologyLabels, NodeDeclaredFeatureValidator, NodeRestriction (writes),
-/// the plugins for signers, for device claims and for ingress proxies, and the escalation checks of RBAC.
-/// DenyServiceExternalIPs is on if the configuration says so, and the [`OptionalPlugins`] if they are given.
+/// PersistentVolumeClaimResize, PodSecurity, PodTopologyLabels, NodeDeclaredFeatureValidator, PodResizeValidator,
+/// NodeRestriction (writes), the plugins for signers, for device claims and for ingress proxies, and the escalation checks
+/// of RBAC. DenyServiceExternalIPs is on if the configuration says so, and the [`OptionalPlugins`] if they are given.
 #[derive(Clone)]
 pub struct Admission {
     env: Env,
@@ -186,7 +186,7 @@ impl Admission {
             if let Some(rate) = &self.event_rate {
                 rate.check(request, object, self.env.now())?;
             }
-            node_features::check(request, object, old, &self.lister).await?;
+            pod_resize::check(request, object, old, &self.lister).await?;
         }
         ingress_proxy::check(request, object, old)?;
         claim_resize::check(request, object, old, &self.lister)?;
