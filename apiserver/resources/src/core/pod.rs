@@ -125,6 +125,10 @@ impl Resource for Pods {
                 }
             }
         }
+        // A client that is older than this field leaves it out, and could otherwise not update the pod.
+        if let (Some(known), Some(spec)) = (at(old, "spec").get("resources"), new.get_mut("spec")) {
+            default_if_absent(spec, "resources", known.clone());
+        }
         if context.subresource == "status" {
             if let Some(status) = child(new, "status") {
                 default_if_zero(status, "qosClass", text(old, "status.qosClass"));
