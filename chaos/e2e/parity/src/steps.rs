@@ -59,10 +59,13 @@ pub(crate) async fn check<L: Level<Program: PartialEq>>(
     Ok(Verdict::Different(first))
 }
 
-/// The status code with which a step was refused, which becomes part of the state. An eviction's is 429.
-pub(crate) fn refusal(sent: ClientResult<()>) -> Result<Option<u16>, ClientError> {
+/// The status code with which a step was refused, which becomes part of the state. A budget refuses an eviction with
+/// 429; for any other request, 429 means overload, and the step was not tested.
+pub(crate) fn refusal(sent: ClientResult<()>, is_eviction: bool) -> Result<Option<u16>, ClientError> {
     match sent {
-        Err(error) if (400..=429).contains(&error.code()) => Ok(Some(error.code())),
+        Err(error) if (400..429).contains(&error.code()) || is_eviction && error.code() == 429 => {
+            Ok(Some(error.code()))
+        }
         sent => sent.map(|()| None),
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const CONDITION: &str = "DisruptionTarget";
 /// If the API fails: some of it may be done.
 pub async fn evict(client: &Client, pod: &Pod, reason: &str, message: &str) -> ClientResult<()> {
     let api = client.namespaced::<Pod>(pod.namespace());
-    if pods::condition(pod, CONDITION).is_none_or(|condition| condition.status != "True") {
+    if !is_marked(pod) {
         let mut marked = pod.clone();
         mark(&mut marked, reason, message, clock::now(client.env()));
         match patch_conditions(client, &marked).await {
@@ -28,6 +28,10 @@ pub async fn evict(client: &Client, pod: &Pod, reason: &str, message: &str) -> C
         Err(error) if error.is_not_found() => Ok(()),
         deleted => deleted.map(drop),
     }
+}
+
+pub(crate) fn is_marked(pod: &Pod) -> bool {
+    pods::condition(pod, CONDITION).is_some_and(|condition| condition.status == "True")
 }
 
 /// Writes a pod's conditions and phase, unless the pod has changed. A cached pod lacks other parts of its status.

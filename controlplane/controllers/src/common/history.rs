@@ -97,12 +97,8 @@ impl History {
         let mut wanted = labeled_revision(owner, template, last.saturating_add(1), self.hash_label);
         wanted.metadata.annotations = annotations.cloned();
         let api = self.client.resource::<ControllerRevision>().within(owner.namespace());
-        // Kubernetes' controllers may have written the same template in other words.
-        let same = all
-            .iter()
-            .find(|revision| revision.data == wanted.data || self::template(revision).as_ref() == Some(template));
-        let known = match same {
-            Some(revision) => Some((**revision).clone()),
+        let known = match find_same(&all, &wanted, template) {
+            Some(revision) => Some(revision.clone()),
             None => match api.create(&wanted).await {
                 Ok(created) => return Ok(created),
                 // The cache does not show it yet.
@@ -118,6 +114,12 @@ impl History {
             Some(revision) => Ok(revision),
             None => api.create(&wanted).await,
         }
+    }
+
+    /// The name of the revision that [`History::newest`] would give. It writes nothing.
+    pub(crate) fn newest_name<T: Object + Resource>(&self, owner: &T, template: &PodTemplateSpec) -> String {
+        let wanted = revision(owner, template, 0);
+        find_same(&self.of(owner), &wanted, template).unwrap_or(&wanted).name().to_owned()
     }
 
     /// Removes the oldest revisions above `limit` that no pod is made from.
@@ -141,6 +143,15 @@ impl History {
         }
         Ok(())
     }
+}
+
+/// Kubernetes' controllers may have written the same template in other words.
+fn find_same<'a>(
+    all: &'a [Arc<ControllerRevision>],
+    wanted: &ControllerRevision,
+    template: &PodTemplateSpec,
+) -> Option<&'a ControllerRevision> {
+    all.iter().map(Arc::as_ref).find(|one| one.data == wanted.data || self::template(one).as_ref() == Some(template))
 }
 
 /// A revision that holds `template` as a patch, which replaces whatever template the owner has.

@@ -164,10 +164,10 @@ impl StatefulSetController {
         Ok(changed)
     }
 
-    /// Kubernetes reports new owners of a pod's claims as an update of that pod.
+    /// Kubernetes reports new owners of a pod's claims as an update of that pod, unless the pod is pending.
     fn report_updates(&self, set: &StatefulSet, pods: &[Arc<Pod>], changed: &[Arc<PersistentVolumeClaim>]) {
         let names: BTreeSet<String> = changed.iter().filter_map(|claim| claims::pod_name(set, claim)).collect();
-        for pod in pods.iter().filter(|pod| names.contains(pod.name())) {
+        for pod in pods.iter().filter(|pod| names.contains(pod.name()) && phase(pod) != "Pending") {
             let message = format!("update Pod {} in StatefulSet {} successful", pod.name(), set.name());
             self.pods.events.normal(set, "SuccessfulUpdate", message);
         }
@@ -201,10 +201,10 @@ impl Reconciler for StatefulSetController {
         let cached = self.pods.claim(&*set, &selector::of(&set.spec.selector), named).await?;
         let now = clock::now(self.client.env());
         if set.is_terminating() {
-            let old = set.status.clone().unwrap_or_default();
-            if let (Some(current), Some(update)) = (&old.current_revision, &old.update_revision) {
-                self.write_status(&set, status::status(&set, &cached, Revisions { current, update }, now)).await?;
-            }
+            // A new revision would only be more work for the garbage collector.
+            let update = &self.history.newest_name(&*set, &set.spec.template);
+            let current = set.status.as_ref().and_then(|status| status.current_revision.as_ref()).unwrap_or(update);
+            self.write_status(&set, status::status(&set, &cached, Revisions { current, update }, now)).await?;
             return Ok(Action::Done);
         }
         if !caught_up {

@@ -13,7 +13,11 @@ use tokio::time::Instant;
 
 use super::plan::{self, Stay};
 use crate::{
-    common::{clock, evict::evict, pods},
+    common::{
+        clock,
+        evict::{evict, is_marked},
+        pods,
+    },
     constants::CONTROLLER_WORKERS,
 };
 
@@ -87,6 +91,11 @@ impl TaintEviction {
     }
 }
 
+/// A pod that somebody else has deleted still gets the condition, which a Job's failure policy reads.
+fn is_evicted(pod: &Pod) -> bool {
+    pod.is_terminating() && is_marked(pod)
+}
+
 fn taints_of(node: &Node) -> &[Taint] {
     node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default()
 }
@@ -103,7 +112,7 @@ impl Reconciler for TaintEviction {
     }
 
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
-        let Some(pod) = self.pods.get(key).filter(|pod| !pod.is_terminating()) else {
+        let Some(pod) = self.pods.get(key).filter(|pod| !is_evicted(pod)) else {
             self.forget(key);
             return Ok(Action::Done);
         };

@@ -72,5 +72,6 @@ state:
       isObserved: true
       readyReplicas: 1
       replicas: 1
+      updateRevision: w-hash1
   events:
     StatefulSet Normal SuccessfulCreate: true

@@ -85,7 +85,9 @@ impl<'a> Run<'a> {
     pub async fn take(&mut self, index: usize) -> ClientResult<()> {
         self.send_heartbeats().await?;
         let (state, time) = (self.state(), kubelet::time_of(index, self.program.backs_off));
-        self.refusal = refusal(self.carry_out(&self.program.steps[index], &state, &time).await)?;
+        let step = &self.program.steps[index];
+        let is_eviction = matches!(step, Step::Pod { event: PodEvent::Drained, .. });
+        self.refusal = refusal(self.carry_out(step, &state, &time).await, is_eviction)?;
         Ok(())
     }
 

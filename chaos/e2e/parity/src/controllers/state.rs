@@ -48,9 +48,12 @@ impl Names {
     }
 
     fn learn(&mut self, kind: &str, object: &Value) {
-        let (name, prefix) = (meta::name(object), meta::generate_name(object));
+        // A StatefulSet that is being deleted names a revision that may not exist.
+        let revision = object["status"]["updateRevision"].as_str();
+        let (name, prefix) = (revision.unwrap_or(meta::name(object)), meta::generate_name(object));
         let (start, end) = name.rsplit_once('-').unwrap_or((name, ""));
-        let has_hash = kind == "ControllerRevision" || meta::label(object, "pod-template-hash") == Some(end);
+        let has_hash =
+            revision.is_some() || kind == "ControllerRevision" || meta::label(object, "pod-template-hash") == Some(end);
         if has_hash && !self.hashes.iter().any(|hash| hash == end) {
             self.hashes.push(end.into());
         } else if !prefix.is_empty() && name.len() == prefix.len().min(GENERATED_PREFIX_CHARS_MAX) + SUFFIX_BYTES {
@@ -181,9 +184,8 @@ fn shown(kind: &str, object: &Value) -> Value {
         "PodDisruptionBudget" if status["conditions"][0]["reason"] == "SyncFailed" => {
             status = json!({"disruptionsAllowed": status["disruptionsAllowed"], "hasFailed": true});
         }
-        "StatefulSet" if meta::deletion_timestamp(object).is_some() => {
-            (status["currentRevision"], status["updateRevision"]) = (Value::Null, Value::Null);
-        }
+        // It depends on whether the garbage collector has deleted that revision before the controller's last pass.
+        "StatefulSet" if meta::deletion_timestamp(object).is_some() => status["currentRevision"] = Value::Null,
         "CronJob" => {
             let active = status["active"].as_array().into_iter().flatten().map(|job| job["name"].to_string());
             status["active"] = active.collect::<BTreeSet<_>>().iter().map(|name| name.trim_matches('"')).collect();
@@ -195,9 +197,7 @@ fn shown(kind: &str, object: &Value) -> Value {
         if let Some(observed) = status.remove("observedGeneration") {
             status.insert("isObserved".into(), (observed == metadata["generation"]).into());
         }
-        if let Some(Value::Array(mut conditions)) = status.remove("conditions") {
-            // The DaemonSet's controller may delete the pod first.
-            conditions.retain(|condition| condition["reason"] != "DeletionByTaintManager");
+        if let Some(Value::Array(conditions)) = status.remove("conditions") {
             status.insert("conditions".into(), conditions.iter().map(condition).collect());
         }
     }

@@ -103,7 +103,7 @@ impl<'a> Run<'a> {
             Step::Patch(patch) => pods.patch(POD, &Patch::Merge(patch.clone()), &options).await.map(drop),
             Step::Delete => pods.delete(POD, &DeleteOptions::default()).await.map(drop),
         };
-        self.refusal = refusal(sent).map_err(io::Error::other)?;
+        self.refusal = refusal(sent, false).map_err(io::Error::other)?;
         Ok(())
     }
 
