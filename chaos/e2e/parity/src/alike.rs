@@ -22,6 +22,7 @@ const PRUNING: &str =
     "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
 const STATUS_CREATES: &str = "A write to the `status` of a Service that does not exist gets a 404.";
 const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
+const METRICS: &str = "A write to an autoscaler in `autoscaling/v1` that does not change its spec keeps its metrics.";
 const ATOMIC: &str =
     "An update that only adds an empty map or list within an atomic field does not take over that field.";
 const INVALID_FIRST: &str = "An apply that is malformed and also conflicts gets a 400, not a 409.";
@@ -29,7 +30,7 @@ const ONE_WARNING: &str = "A duplicate field in a JSON patch gets one warning, n
 pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key.";
 
 /// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
-pub const INTENDED: [&str; 16] = [
+pub const INTENDED: [&str; 17] = [
     NO_500,
     WORDING,
     REVIEWS,
@@ -42,11 +43,15 @@ pub const INTENDED: [&str; 16] = [
     PRUNING,
     STATUS_CREATES,
     GENERATION,
+    METRICS,
     ATOMIC,
     INVALID_FIRST,
     ONE_WARNING,
     ORDER,
 ];
+
+/// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
+const FOUND_AFTER_CONFLICTS: [&str; 3] = ["parsing time", "quantities must match", "strict decoding error"];
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
@@ -115,7 +120,7 @@ pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
 
 /// The intended difference that explains why the responses to a write differ, if it also makes the stored objects differ.
 /// `before` is the object as kube-apiserver last returned it.
-pub(crate) fn intended(ours: &Answer, theirs: &Answer, before: &Value) -> Option<&'static str> {
+pub(crate) fn intended(title: &str, ours: &Answer, theirs: &Answer, before: &Value) -> Option<&'static str> {
     let content = |object: &Value| {
         let mut object = value("", object).unwrap_or_default();
         (object["metadata"], object["status"]) = (Value::Null, Value::Null);
@@ -127,20 +132,26 @@ pub(crate) fn intended(ours: &Answer, theirs: &Answer, before: &Value) -> Option
     let found = differences(ours, theirs);
     let only_in = |places: &[&str]| found.iter().all(|one| places.iter().any(|place| one.at.starts_with(place)));
     let [owners, generation] = ["/body/metadata/managedFields", "/body/metadata/generation"];
-    let is_malformed = |message: &str| message.contains("parsing time") || message.contains("strict decoding error");
+    let is_malformed = |message: &str| FOUND_AFTER_CONFLICTS.iter().any(|words| message.contains(words));
     let is_untracked = is_custom(other) && meta::managed_fields(other) == meta::managed_fields(before);
     let message = other["message"].as_str().unwrap_or_default();
     // Only a write to `status` creates a Service without allocating its address.
     let is_unallocated = meta::kind(other) == "Service"
         && other["spec"]["type"] != "ExternalName"
         && other["spec"]["clusterIP"].is_null();
+    let lacks_service = title.ends_with(" status") && ours.code == 404 && mine["details"]["kind"] == "services";
+    let has_lost_metrics = other["apiVersion"] == "autoscaling/v1"
+        && !before["spec"]["metrics"][1].is_null()
+        && meta::generation(mine) == meta::generation(before);
     match theirs.code {
-        201 if ours.code == 404 && is_unallocated => Some(STATUS_CREATES),
+        201 if lacks_service && is_unallocated => Some(STATUS_CREATES),
+        400 | 422 | 500 if lacks_service => Some(STATUS_CREATES),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
         500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(DUPLICATES),
         200 | 201 if is_untracked && only_in(&[owners]) => Some(TRACKING),
         422 if is_unchanged && other["details"]["causes"].as_array()?.iter().all(is_immutable) => Some(ZEROS),
         200 if is_unchanged && only_in(&[generation]) => Some(GENERATION),
+        200 if has_lost_metrics && only_in(&[generation]) => Some(METRICS),
         200 if only_in(&[owners, generation]) && takes_unchanged(mine, other, before) => Some(ATOMIC),
         409 if ours.code == 400 && is_malformed(mine["message"].as_str()?) => Some(INVALID_FIRST),
         _ => None,

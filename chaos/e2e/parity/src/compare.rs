@@ -96,7 +96,8 @@ impl Level for Pair<'_> {
             let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code.to_string());
             let before = ours.body.first().and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
-            if let Some(sentence) = (!differences.is_empty()).then(|| alike::intended(&ours, &theirs, before)).flatten()
+            if let Some(sentence) =
+                (!differences.is_empty()).then(|| alike::intended(&case.title, &ours, &theirs, before)).flatten()
             {
                 return Ok(Verdict::Ended(sentence));
             }

@@ -130,9 +130,11 @@ fn start_kubelet(program: &Path, directory: &Path, tag: &str, address: &str, log
         "cgroupDriver": "cgroupfs", "cgroupRoot": format!("/{cgroup}"), "failCgroupV1": false, "failSwapOn": false,
         // Parts of a status follow only at the next sync, by default a minute later.
         "syncFrequency": "2s",
+        // With a watch, a mount fails and is reported if the first list takes over a second, as on a busy machine.
+        "configMapAndSecretChangeDetectionStrategy": "Cache",
         // As `keelstone up` configures the agent.
         "evictionHard": {"memory.available": "0%"}, "imageGCHighThresholdPercent": 100, "oomScoreAdj": 0,
-        "clusterDNS": ["10.96.0.10"], "clusterDomain": "cluster.local",
+        "clusterDNS": ["10.96.0.10"], "clusterDomain": "cluster.local", "podPidsLimit": 4096,
         "authentication": {"x509": {"clientCAFile": directory.join("pki/ca.crt")}},
     });
     let (file, log) = (directory.join("kubelet.json"), File::create(log)?);

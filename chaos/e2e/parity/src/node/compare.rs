@@ -29,7 +29,8 @@ const PACE: Pace = Pace {
     quiet_time: Duration::from_secs(3),
     // Longer than the first backoff.
     patience: Duration::from_secs(15),
-    step_time_max: Duration::from_secs(90),
+    // Longer than a kubelet's wait for a volume.
+    step_time_max: Duration::from_secs(150),
 };
 /// A difference counts only if this many runs show it.
 const RUNS: usize = 2;
@@ -60,7 +61,8 @@ impl Nodes {
             let states: [State; 2] = try_join(ours.state(), theirs.state()).await.map_err(io::Error::other)?.into();
             let seen = rest.see((!states.iter().any(State::is_busy)).then(|| states.clone()));
             if seen != Seen::NothingToCompare {
-                let found = self.runs.differences(&states[0].to_value(), &states[1].to_value());
+                let [ours, theirs] = &states;
+                let found = self.runs.differences(&ours.to_value(), &theirs.completed_by(ours).to_value());
                 if seen == Seen::Late || found.is_empty() {
                     return Ok((states, found));
                 }

@@ -13,12 +13,13 @@ use super::program::{items, items_mut, CONTAINERS};
 use crate::{generate::remove, plain::pattern_of};
 
 const VOLUMES: &str = "A pod that waits for a volume already has its IP address, and its containers' status says why.";
-const REASON: &str = "A failed pod's conditions `Ready` and `ContainersReady` always have the reason `PodFailed`.";
+const REASON: &str = "A failed pod's conditions `Ready`, `ContainersReady` and `AllContainersRestarting` always have the reason `PodFailed`.";
 const NO_LIMIT: &str =
     "A pod without a memory limit does not report 8 EiB in `status.resources`, as with a kubelet on cgroup v1.";
+const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated amounts in `status.resources`.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 3] = [VOLUMES, REASON, NO_LIMIT];
+pub const INTENDED: [&str; 4] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES];
 
 /// What differs between any two runs, and what stands for it.
 static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
@@ -58,10 +59,29 @@ impl State {
 
     /// The node is certain to do more, however long nothing has changed.
     pub fn is_busy(&self) -> bool {
-        let has_ended = self.pod["status"]["phase"] == "Succeeded" || self.pod["status"]["phase"] == "Failed";
+        // A kubelet that waits for a volume sees a change of the pod only after two minutes.
+        let is_behind = self.pod["status"]["observedGeneration"] != self.pod["metadata"]["generation"];
         let backs_off = self.containers().any(|(_, status)| status["state"]["waiting"]["reason"] == "CrashLoopBackOff");
         let has_begun = self.running().next().is_some() || self.events.iter().any(|event| event.starts_with("Warning"));
-        !has_ended && (backs_off || !has_begun)
+        !self.has_ended() && (is_behind || backs_off || !has_begun)
+    }
+
+    fn has_ended(&self) -> bool {
+        self.pod["status"]["phase"] == "Succeeded" || self.pod["status"]["phase"] == "Failed"
+    }
+
+    /// The kubelet's state with the amounts of [`LAST_RESOURCES`] that it lacks. Those that it has are still compared.
+    pub fn completed_by(&self, ours: &Self) -> Self {
+        let mut theirs = self.clone();
+        for side in ["limits", "requests"].into_iter().filter(|_| self.has_ended()) {
+            for (name, amount) in ours.pod["status"]["resources"][side].as_object().into_iter().flatten() {
+                let own = &mut theirs.pod["status"]["resources"][side][name];
+                if own.is_null() {
+                    own.clone_from(amount);
+                }
+            }
+        }
+        theirs
     }
 
     pub fn to_value(&self) -> Value {
@@ -86,7 +106,12 @@ impl State {
             }
         }
         if status["phase"] == "Failed" {
-            for condition in items_mut(status.get_mut("conditions")).filter(|c| c["reason"] == "ContainersNotReady") {
+            // A kubelet fails a deleted pod that never started after it has made the conditions, for the earlier phase.
+            let is_early = |condition: &&mut Value| {
+                condition["reason"] == "ContainersNotReady"
+                    || !has_run && condition["type"] == "AllContainersRestarting" && condition["reason"].is_null()
+            };
+            for condition in items_mut(status.get_mut("conditions")).filter(is_early) {
                 condition["reason"] = "PodFailed".into();
                 remove(condition, "/message");
             }
@@ -141,6 +166,23 @@ mod tests {
         assert_ne!(waiting(first, "Warning Failed a", 0), waiting(None, "Warning Failed a", 0));
         assert_eq!(waiting(first, mount, 0), waiting(None, mount, 0));
         assert_ne!(waiting(first, mount, 0), waiting(first, mount, 1));
+    }
+
+    #[test]
+    fn only_an_ended_pod_may_lack_amounts_and_only_with_the_kubelet() {
+        let is_same = |phase: &str, ours: &Value, theirs: &Value| {
+            let [ours, theirs] = [ours, theirs].map(|requests| State {
+                pod: json!({"status": {"phase": phase, "resources": {"requests": requests}}}),
+                events: BTreeSet::new(),
+                views: BTreeMap::new(),
+                refusal: None,
+            });
+            ours.to_value() == theirs.completed_by(&ours).to_value()
+        };
+        let (all, some) = (json!({"cpu": "1", "memory": "1Mi"}), json!({"memory": "1Mi"}));
+        assert!(is_same("Failed", &all, &some));
+        assert!(!is_same("Running", &all, &some) && !is_same("Failed", &some, &all));
+        assert!(!is_same("Failed", &all, &json!({"memory": "2Mi"})));
     }
 
     #[test]
