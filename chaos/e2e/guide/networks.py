@@ -235,8 +235,10 @@ def settings_change_on_a_running_cluster() -> None:
     ask_ingress = f"curl -sI -m 2 {W1.address}:10080"
     eventually("the worker serves Ingresses", lambda: " 404 " in run(ask_ingress).out)
 
-    def quotas() -> set[int]:
-        return {one["report"]["quotaBytes"] for one in json.loads(M1.run("keelstone status -o json").ok())["masters"]}
+    def quotas() -> set[int | None]:
+        masters = json.loads(M1.run("keelstone status -o json").ok())["masters"]
+        # A master that restarts has no report.
+        return {one["report"] and one["report"]["quotaBytes"] for one in masters}
 
     eventually("all masters have the quota", lambda: quotas() == {1 << 30})
     configure(M2, {"load-balancer-range": "10.0.0.64/27", "ingress": False})

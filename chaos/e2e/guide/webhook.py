@@ -10,12 +10,11 @@ class Refuser(BaseHTTPRequestHandler):
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         uid = review.pop("request")["uid"]
         review["response"] = {"uid": uid, "allowed": False, "status": {"message": "the webhook has answered"}}
-        body = json.dumps(review).encode()
+        # Without a length, the body ends with the connection, which Python closes without TLS's close_notify.
         self.send_response(200)
-        self.send_header("Content-Length", str(len(body)))
         self.send_header("Content-Type", "application/json")
         self.end_headers()
-        self.wfile.write(body)
+        self.wfile.write(json.dumps(review).encode())
 
 
 if __name__ == "__main__":
