@@ -51,7 +51,8 @@ pub const INTENDED: [&str; 17] = [
 ];
 
 /// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
-const FOUND_AFTER_CONFLICTS: [&str; 3] = ["parsing time", "quantities must match", "strict decoding error"];
+const FOUND_AFTER_CONFLICTS: [&str; 4] =
+    ["cannot unmarshal number", "parsing time", "quantities must match", "strict decoding error"];
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
