@@ -91,7 +91,7 @@ fn damaged_data_can_be_replaced_unread_until_a_compaction_meets_it() {
     assert_eq!(count(&engine, 0).unwrap(), 0);
     assert_eq!(count(&engine, 1).unwrap(), ROWS as usize);
     // From then on the engine takes nothing more, and says why.
-    engine.reclaim().unwrap();
+    assert!(engine.reclaim().is_err());
     assert!(matches!(engine.write(batch(2)), Err(EngineError::Corrupt(_))));
     assert_eq!(count(&engine, 1).unwrap(), ROWS as usize);
 }
