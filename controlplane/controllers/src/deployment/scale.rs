@@ -30,7 +30,8 @@ pub fn new_replicas(deployment: &Deployment, old: &[ReplicaSet], new: Option<&Re
 pub fn scale(draft: &mut Draft<'_>) {
     let wanted = sets::wanted(draft.deployment);
     if let Some(only) = active_or_latest(draft) {
-        if sets::replicas(&only) != wanted {
+        // Also at the right size: with an outdated annotation, the Deployment would count as scaling and never roll out.
+        if sets::replicas(&only) != wanted || draft.deployment.spec.paused != Some(true) {
             draft.scale_set(only, wanted);
         }
     } else if draft.new.as_ref().is_some_and(|new| is_saturated(draft.deployment, new)) {

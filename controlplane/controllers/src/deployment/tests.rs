@@ -152,6 +152,20 @@ impl World {
 }
 
 #[test]
+fn a_rollout_continues_after_scaling_to_the_size_of_the_only_active_set() {
+    let strategy = json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}});
+    let mut world = World::new(deployment(json!({"spec": {"strategy": strategy}})));
+    world.settle();
+    world.image("v2");
+    while world.pods() == 3 {
+        assert!(world.step());
+    }
+    world.change(json!({"spec": {"replicas": 2}}));
+    world.settle();
+    assert_eq!(["v1", "v2"].map(|image| sets::replicas(world.set_of(image))), [0, 2]);
+}
+
+#[test]
 fn a_first_rollout_ends_available() {
     let mut world = World::new(deployment(json!({})));
     world.settle();
@@ -340,6 +354,9 @@ proptest! {
         world.run_pods();
         let rest = world.plan();
         prop_assert!(rest.actions.is_empty() && rest.status.is_none(), "{rest:?}");
+        // Otherwise it rests only because it still counts as scaling.
+        let mut active = world.sets.values().filter(|set| sets::replicas(set) > 0);
+        prop_assert!(active.all(|set| sets::desired_annotation(set) == Some(wanted)));
     }
 
     /// Numbers may be as odd as the API lets them: there is a plan, and it asks for no negative number of pods.
