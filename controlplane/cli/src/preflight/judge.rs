@@ -274,7 +274,6 @@ impl Judge<'_> {
         service.command == "server"
             && !service.has("pod-network-encryption")
             && !service.has("pod-network-vxlan")
-            && !service.has("pod-network-vxlan")
             && service.items("masters").iter().filter_map(|master| master.parse().ok()).all(is_on_link)
     }
 
