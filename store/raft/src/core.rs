@@ -33,6 +33,7 @@ use crate::{
         outcome::Outcome,
     },
     members::data_dir::DataOwner,
+    model::trace::{Event, Process},
     state::{
         repair::StateKeeper,
         state_machine::{applied_in, Progress},
@@ -68,6 +69,8 @@ pub(crate) struct Core {
     pub foreign_caller: AtomicU64,
     /// Random for each start.
     pub instance: u64,
+    /// Records what this member does, if the simulation asks for that.
+    pub trace: Process,
     /// The content of the file `member`.
     pub owner: std::sync::Mutex<DataOwner>,
     /// Held while that file is written.
@@ -191,7 +194,7 @@ impl Core {
         // The borrow keeps `fail` from coming in between.
         let status = self.status.borrow();
         self.takes_part.store(status.failed.is_none(), Ordering::Release);
-        status.failed.is_none().then_some(()).ok_or(RaftError::Stopped)
+        status.failed.is_none().then(|| self.trace.did(|| Event::TakesPart)).ok_or(RaftError::Stopped)
     }
 
     pub(crate) fn foreign_caller(&self) -> Option<u64> {
@@ -223,8 +226,7 @@ impl Core {
 
     /// The last entry that the log or the state has.
     pub(crate) fn last_log_id(&self) -> io::Result<Option<LogId>> {
-        let last = self.wal.state().last.map(|(index, term)| log_id(term, index));
-        Ok(last.max(LogStore::new(self.wal.clone()).purged()?).max(applied_in(self.mvcc.applied())?.0))
+        last_log_id(&self.wal, &self.mvcc)
     }
 
     /// Takes part from now on, and forms the cluster of the first members. All of them do so, with the same
@@ -279,6 +281,12 @@ impl Core {
     pub(crate) fn members(&self) -> BTreeMap<u64, MemberInfo> {
         self.status.borrow().members.clone()
     }
+}
+
+/// As [`Core::last_log_id`].
+pub(crate) fn last_log_id(wal: &Wal, mvcc: &Mvcc) -> io::Result<Option<LogId>> {
+    let last = wal.state().last.map(|(index, term)| log_id(term, index));
+    Ok(last.max(LogStore::new(wal.clone()).purged()?).max(applied_in(mvcc.applied())?.0))
 }
 
 fn outcome(result: Result<WriteResult<TypeConfig>, Fatal>) -> Outcome {

@@ -18,6 +18,8 @@ mod failover;
 mod leader;
 mod log;
 mod members;
+#[doc(hidden)]
+pub mod model;
 mod node;
 mod pace;
 #[doc(hidden)]

@@ -23,18 +23,22 @@ use tokio::{
 
 use crate::{
     constants::{APPEND_ENTRIES_MAX, APPLY_BATCH_MAX, PROPOSALS_QUEUED_MAX},
-    core::{Core, Leader},
+    core::{last_log_id, Core, Leader},
     failover::{candidacy::Candidacy, election, timer},
     leader::{follow, heartbeat, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime},
     log::{
         gate::Gate,
-        log_store::LogStore,
+        log_store::{saved_vote, LogStore},
         maintenance,
         proposer::{Pending, Proposer},
     },
     members::{
         autopilot, data_dir::lock_data_dir, features, membership::MemberProgress, ownership, presence, start_checks,
         succession,
+    },
+    model::{
+        self,
+        trace::{Event, Process},
     },
     peer,
     state::{
@@ -126,12 +130,21 @@ impl RaftNode {
             transfers: transfers.clone(),
             status: status.subscribe(),
         };
-        let raft = Raft::new(config.id, Arc::new(options), network, log, machine).await?;
+        let (vote, last) = (saved_vote(&wal)?, last_log_id(&wal, &mvcc)?);
+        let trace = Process::begin(|| Event::Started {
+            cluster: config.cluster_id,
+            member: config.id,
+            vote: vote.as_ref().map(model::Vote::of).unwrap_or_default(),
+            log: model::Entry::of(last),
+            is_restored: owner.old_members().is_some(),
+        });
+        let raft = Raft::new(config.id, Arc::new(options), network, log.traced(trace), machine).await?;
         // The metrics show an empty membership until Raft's task has begun, which its first answer proves.
         raft.with_raft_state(|_| ()).await?;
         let is_checked = !owner.catching_up && owner.old_members().is_none();
         let core = Arc::new(Core {
             instance: env.random().next_u64().max(1),
+            trace,
             env,
             config,
             raft,
@@ -161,7 +174,9 @@ impl RaftNode {
         // All others wait for `start_checks`.
         let config = &core.config;
         if !config.bootstrap || !core.is_fresh() {
-            core.takes_part.store(is_checked, Ordering::Release);
+            if is_checked {
+                core.take_part()?;
+            }
         } else if config.members.len() == 1 && config.witnesses.is_empty() && config.founding_delay.is_zero() {
             core.initialize().await?;
         }

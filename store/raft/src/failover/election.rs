@@ -12,7 +12,12 @@ use keelstone_env::fault::{self, Sight};
 use openraft::raft::TransferLeaderRequest;
 
 use super::probe::Witnesses;
-use crate::{core::Core, peer::probe_response::Finding, transport::convert};
+use crate::{
+    core::Core,
+    model::{trace::Event, Testimony, Vote},
+    peer::probe_response::Finding,
+    transport::convert,
+};
 
 /// How often the witnesses are asked while nobody stands: their logs may still have grown between two answers.
 const ROUNDS_MAX: usize = 3;
@@ -39,7 +44,12 @@ async fn stand_if_leader_is_gone(core: &Core) -> Option<()> {
         }
         let witnesses = core
             .gather_witnesses(vote.node, |answer| answer.finding() == Finding::Refuses && answer.vote == Some(vote));
-        if best_candidate(&witnesses.await?) == Some(own) {
+        let witnesses = witnesses.await?;
+        if best_candidate(&witnesses) == Some(own) {
+            core.trace.did(|| Event::Deposes {
+                leader: Vote::of_peer(vote),
+                witnesses: witnesses.iter().map(|(id, answer)| (*id, Testimony::of(vote.node, answer))).collect(),
+            });
             tracing::info!(leader = format!("{:x}", vote.node), "the leader is gone: this member stands for election");
             fault::sight(Sight::ElectedOnEvidence);
             // openraft ignores the request if this member's vote has changed meanwhile.
@@ -53,7 +63,7 @@ async fn stand_if_leader_is_gone(core: &Core) -> Option<()> {
 }
 
 /// The witness that all others would vote for: the lowest id among those with the longest log that may stand.
-fn best_candidate(witnesses: &Witnesses) -> Option<u64> {
+pub(crate) fn best_candidate(witnesses: &Witnesses) -> Option<u64> {
     let (id, best) = witnesses
         .iter()
         .max_by_key(|(id, answer)| (answer.last_log_id.map(convert::log_id_in), answer.may_stand, Reverse(**id)))?;

@@ -20,6 +20,7 @@ use crate::{
     constants::LATE_ANSWER_TIME_MAX,
     core::Core,
     members::rules,
+    model::{trace::Event, Testimony},
     peer::{self, probe_response::Finding},
     transport::{client::Client, convert},
 };
@@ -31,7 +32,7 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_millis(1);
 const PROBE_STEPS: u32 = 5;
 
 /// The answers of the voters that agree, by their ids.
-pub(super) type Witnesses = BTreeMap<u64, peer::ProbeResponse>;
+pub(crate) type Witnesses = BTreeMap<u64, peer::ProbeResponse>;
 
 impl Core {
     /// Has this member and the other voters probe `member`. Returns the witnesses whose answers `agree`, if they are a
@@ -85,12 +86,14 @@ impl Core {
             finding = self.call_until_decided(member, client) => finding,
             finding = self.wait_out_silence(member) => finding,
         };
-        Some(peer::ProbeResponse {
+        let answer = peer::ProbeResponse {
             finding: finding.into(),
             vote: self.own_vote(),
             last_log_id: self.last_log_id().ok()?.as_ref().map(convert::log_id_out),
             may_stand: self.may_stand(),
-        })
+        };
+        self.trace.did(|| Event::Testified(Testimony::of(member, &answer)));
+        Some(answer)
     }
 
     /// Calls `member` until it answers or its port refuses. `Describe` is answered from memory, by every release.

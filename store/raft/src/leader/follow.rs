@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::{
     core::Core,
     members::rules,
+    model::{trace::Event, Entry},
     types::{StoredMembership, TypeConfig},
     RaftStatus,
 };
@@ -22,7 +23,9 @@ pub(crate) async fn run(core: Arc<Core>) {
                 core.peers.pacer.note_vote(metrics.vote.is_committed());
             }
             note_role(&core, &metrics);
-            update(&metrics, &core.status, &mut membership)
+            let has_new_members = update(&metrics, &core.status, &mut membership);
+            trace(&core, &metrics, has_new_members);
+            has_new_members
         };
         if has_new_members {
             core.use_formats();
@@ -44,6 +47,15 @@ fn note_role(core: &Core, metrics: &RaftMetrics<TypeConfig>) {
     core.note_sync();
     core.peers.pacer.note_role(metrics.id, term, metrics.membership_config.membership().get_joint_config());
     core.clocks.lead(term, core.confirmed_max());
+}
+
+fn trace(core: &Core, metrics: &RaftMetrics<TypeConfig>, has_new_members: bool) {
+    if has_new_members {
+        core.trace.did(|| Event::Voters(metrics.membership_config.membership().get_joint_config().clone()));
+    }
+    if metrics.state == ServerState::Leader {
+        core.trace.did(|| Event::Committed(Entry::of(metrics.local_committed)));
+    }
 }
 
 /// Writes `metrics` into `status`, and returns whether the members changed. `membership` is what `status` shows already.

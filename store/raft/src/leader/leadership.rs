@@ -26,6 +26,7 @@ use crate::{
     core::Core,
     log::log_store::saved_vote,
     members::rules,
+    model::{self, trace::Event},
     peer,
     transport::convert,
     types::{LogId, RaftState, Vote},
@@ -59,12 +60,23 @@ impl Core {
         Some(convert::vote_out(&vote))
     }
 
+    /// [`Core::own_vote`], as it is sent to confirm a leader.
+    pub(crate) fn witness(&self) -> Option<peer::Vote> {
+        self.own_vote().inspect(|vote| self.trace.did(|| Event::Witnessed(model::Vote::of_peer(*vote))))
+    }
+
     /// Checks this member's leadership against the votes of `witnesses` and its own.
     pub(crate) async fn check_leadership(&self, witnesses: Vec<Witness>) -> Result<LeaderCheck, RaftError> {
-        let own = self.config.id;
+        let (own, trace) = (self.config.id, self.trace);
         let check = self.raft.with_raft_state(move |state: &RaftState| {
-            let membership = state.membership_state.effective().membership();
-            check_quorum(own, state.vote_ref(), state.cluster_committed(), membership.get_joint_config(), &witnesses)
+            let voters = state.membership_state.effective().membership().get_joint_config();
+            let committed = state.cluster_committed();
+            let check = check_quorum(own, state.vote_ref(), committed, voters, &witnesses);
+            if matches!(check, LeaderCheck::LedUpTo(_)) {
+                let committed = model::Entry::of(committed.copied());
+                trace.did(|| Event::Confirmed { committed, voters: voters.clone() });
+            }
+            check
         });
         let check = check.await?;
         fault::pause(Point::ReadConfirmed).await;
@@ -121,7 +133,7 @@ impl Core {
     }
 }
 
-fn check_quorum(
+pub(crate) fn check_quorum(
     own: u64,
     vote: &Vote,
     committed: Option<&LogId>,

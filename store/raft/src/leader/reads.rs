@@ -13,6 +13,7 @@ use crate::{
     constants::READS_QUEUED_MAX,
     core::{Core, Leader},
     leader::leadership::LeaderCheck,
+    model::trace::Event,
     peer, RaftError,
 };
 
@@ -82,9 +83,14 @@ async fn round(core: &Core, readers: Vec<Reader>) -> Vec<Reader> {
     let (readers, over): (Vec<_>, Vec<_>) = readers.into_iter().partition(|reader| reader.deadline > now);
     end(over, &Err(RaftError::NoLeader));
     let Some(earliest) = readers.iter().map(|reader| reader.deadline).min() else { return Vec::new() };
+    core.trace.did(|| Event::ReadBegan);
+    let answer = |readers, index| {
+        core.trace.did(|| Event::ReadEnded(index));
+        end(readers, &Ok(index));
+    };
     match core.leader(earliest).await {
         Ok(Leader::Here) => match confirm(core).await {
-            Ok(Some(index)) => end(readers, &Ok(index)),
+            Ok(Some(index)) => answer(readers, index),
             Ok(None) => return readers,
             Err(fatal) => end(readers, &Err(fatal)),
         },
@@ -94,11 +100,11 @@ async fn round(core: &Core, readers: Vec<Reader>) -> Vec<Reader> {
             if readers.is_empty() {
                 return readers;
             }
-            let request = peer::ReadIndexRequest { member: core.config.id, vote: core.own_vote() };
+            let request = peer::ReadIndexRequest { member: core.config.id, vote: core.witness() };
             // Shorter than the readers' deadlines, so that a leader that died is asked for again.
             let limit = (core.env.now() + core.timing().election_timeout()).min(earliest);
             match core.while_leads(leader, limit, client.read_index(request)).await {
-                Some(Ok(response)) => end(readers, &Ok(response.into_inner().index)),
+                Some(Ok(response)) => answer(readers, response.into_inner().index),
                 Some(Err(_)) | None => return readers,
             }
         }
@@ -128,7 +134,10 @@ async fn confirm(core: &Core) -> Result<Option<u64>, RaftError> {
 async fn confirm_by_heartbeat(core: &Core) -> Result<Option<u64>, RaftError> {
     let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(core.timing().election_max);
     match core.raft.get_read_linearizer(option).await {
-        Ok(linearizer) => Ok(Some(linearizer.read_log_id().index() + 1)),
+        Ok(linearizer) => {
+            core.trace.did(|| Event::ConfirmedByHeartbeat);
+            Ok(Some(linearizer.read_log_id().index() + 1))
+        }
         Err(openraft::errors::RaftError::APIError(_)) => Ok(None),
         Err(openraft::errors::RaftError::Fatal(fatal)) => Err(fatal.into()),
     }

@@ -11,12 +11,16 @@ use keelstone_env::{
 use keelstone_wal::{LogEntry, Wal};
 use openraft::{
     storage::{IOFlushed, RaftLogStorage},
-    LogState, OptionalSend, RaftLogReader,
+    EntryPayload, LogState, OptionalSend, RaftLogReader,
 };
 use prost::Message;
 
 use crate::{
     constants::{APPEND_BYTES_MAX, LOG_PAGE_BYTES_MAX},
+    model::{
+        self,
+        trace::{Event, Process},
+    },
     peer,
     transport::convert,
     types::{self, Entry, LogId, TypeConfig, Vote},
@@ -26,11 +30,17 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct LogStore {
     wal: Wal,
+    trace: Process,
 }
 
 impl LogStore {
     pub(crate) fn new(wal: Wal) -> Self {
-        Self { wal }
+        Self { wal, trace: Process::default() }
+    }
+
+    /// The same log, whose changes are recorded as those of the process `trace`.
+    pub(crate) fn traced(self, trace: Process) -> Self {
+        Self { trace, ..self }
     }
 
     /// Returns the entries of `start..end` that the log holds. With `bytes_max` the result may end early.
@@ -167,7 +177,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         fault::pause(Point::LogVote).await;
-        Ok(self.wal.save_vote(convert::vote_out(vote).encode_to_vec().into()).await?)
+        self.wal.save_vote(convert::vote_out(vote).encode_to_vec().into()).await?;
+        self.trace.did(|| Event::Voted { vote: model::Vote::of(vote), has_won: vote.is_committed() });
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
@@ -186,19 +198,30 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries: Vec<LogEntry> = entries.into_iter().map(entry_out).collect();
+        let (trace, mut last) = (self.trace, model::Entry::default());
+        let entries = entries.into_iter().inspect(|entry| {
+            last = model::Entry::of(Some(entry.log_id));
+            if let EntryPayload::Membership(membership) = &entry.payload {
+                trace.did(|| Event::Voters(membership.get_joint_config().clone()));
+            }
+        });
+        let entries: Vec<LogEntry> = entries.map(entry_out).collect();
+        trace.did(|| Event::Appended(last));
         fault::pause(Point::LogAppend).await;
         if bug::planted(Bug::FlushedBeforeSync) {
             callback.io_completed(Ok(()));
             return Ok(self.wal.append(entries, Box::new(|_| ())).await?);
         }
-        let flushed = Box::new(|result: Result<(), _>| callback.io_completed(result.map_err(io::Error::from)));
+        let flushed = Box::new(move |result: Result<(), _>| {
+            callback.io_completed(result.map(|()| trace.did(|| Event::Synced(last))).map_err(io::Error::from));
+        });
         Ok(self.wal.append(entries, flushed).await?)
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         fault::pause(Point::LogTruncate).await;
         fault::sight(Sight::LogTruncated);
+        self.trace.did(|| Event::Truncates(model::Entry::of(last)));
         Ok(self.wal.truncate(last.map_or(0, |last| last.index() + 1)).await?)
     }
 
@@ -207,9 +230,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         fault::sight(Sight::LogPurged);
         let (index, mark) = (through.index(), encode_log_id(&through));
         // openraft appends nothing until this returns. Only a purge after a snapshot, which moves the log's end, waits.
-        match index < self.wal.durable_end() {
-            true => Ok(self.wal.queue_purge(index, mark).await?),
-            false => Ok(self.wal.purge(index, mark).await?),
+        if index < self.wal.durable_end() {
+            return Ok(self.wal.queue_purge(index, mark).await?);
         }
+        self.wal.purge(index, mark).await?;
+        self.trace.did(|| Event::Synced(model::Entry::of(Some(through))));
+        Ok(())
     }
 }

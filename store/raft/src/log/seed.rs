@@ -57,11 +57,16 @@ pub async fn seed_log_above(
     }
     let seed = log_id(SEED_TERM, SEED_INDEX);
     // As if the member had voted in this term, so that the first election is for a later one.
-    let term = u64::try_from(revision / REVISIONS_PER_TERM).unwrap_or(0).max(SEED_TERM);
+    let term = term_above(revision);
     wal.save_vote(convert::vote_out(&Vote::new(term, id)).encode_to_vec().into()).await?;
     wal.purge(SEED_INDEX, encode_log_id(&seed)).await?;
     let membership = Membership::new(vec![members.keys().copied().collect()], members)
         .map_err(|error| RaftError::Fatal(format!("invalid membership: {error}")))?;
     let stored = StoredMembership::new(Some(seed), membership);
     Ok(applied_out(&seed, &stored))
+}
+
+/// The term after which each first leader starts the cluster above `revision`.
+pub(crate) fn term_above(revision: i64) -> u64 {
+    u64::try_from(revision / REVISIONS_PER_TERM).unwrap_or(0).max(SEED_TERM)
 }

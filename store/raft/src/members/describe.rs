@@ -6,7 +6,7 @@ use prost::Message;
 
 use crate::{
     core::Core,
-    peer,
+    model, peer,
     transport::{convert, peers::Peers},
     types::{LogId, StoredMembership},
     MemberInfo, RaftError,
@@ -36,6 +36,16 @@ pub(crate) struct Description {
 impl Description {
     pub fn lineage(&self) -> peer::Lineage {
         peer::Lineage { cluster_id: self.cluster_id, predecessors: self.predecessors.clone(), epoch: self.epoch }
+    }
+
+    /// False if the member may have forgotten something.
+    pub fn is_reliable(&self) -> bool {
+        !self.catching_up && self.last_log_id.is_some()
+    }
+
+    pub fn traced(&self) -> model::Report {
+        let log = model::Entry::of(self.last_log_id);
+        model::Report { term: self.term, log, is_reliable: self.is_reliable(), is_new: self.is_new }
     }
 }
 

@@ -14,13 +14,14 @@ use crate::{
         data_dir::DataOwner,
         describe::{ask, Description},
     },
+    model::{self, trace::Event},
     peer::{self, Lineage},
     RaftError,
 };
 
 /// Whether the cluster `new` has replaced `old`. Never true both ways. Two restores of one backup do not always know of each
 /// other; only then does the order of their epochs decide, which depends on clocks.
-fn replaces(new: &Lineage, old: &Lineage) -> bool {
+pub(crate) fn replaces(new: &Lineage, old: &Lineage) -> bool {
     let is_later = old.epoch > 0 && new.epoch > old.epoch;
     match (new.predecessors.contains(&old.cluster_id), old.predecessors.contains(&new.cluster_id)) {
         _ if new.cluster_id == old.cluster_id || LifecycleBug::SurvivingCluster.is_planted() => false,
@@ -36,7 +37,12 @@ fn replaces(new: &Lineage, old: &Lineage) -> bool {
 /// # Errors
 /// `Stopped` if it has.
 pub(crate) async fn meet(core: &Core, other: &Lineage) -> Result<(), RaftError> {
-    if !replaces(other, &core.owner().lineage()) {
+    let own = core.owner().lineage();
+    let stops = replaces(other, &own);
+    if other.cluster_id != own.cluster_id {
+        core.trace.did(|| Event::Met { own: model::Lineage::of(&own), other: model::Lineage::of(other), stops });
+    }
+    if !stops {
         return Ok(());
     }
     if let Err(error) = core.update_owner(|owner| owner.replaced_by = other.cluster_id).await {

@@ -21,6 +21,7 @@ use crate::{
     leader::leadership::{LeaderCheck, Witness},
     log::gate,
     members::{membership, start_checks::leave_reused_term, succession},
+    model::{self, trace::Event},
     pace::micros_out,
     peer::{
         self,
@@ -200,7 +201,7 @@ impl PeerHandler {
 
     fn own_vote(&self) -> Result<peer::CurrentVoteResponse, Status> {
         self.check_part()?;
-        let vote = self.node.core().own_vote().ok_or_else(|| unavailable("this member never voted"))?;
+        let vote = self.node.core().witness().ok_or_else(|| unavailable("this member never voted"))?;
         Ok(peer::CurrentVoteResponse { vote: Some(vote) })
     }
 
@@ -268,7 +269,11 @@ impl Peer for PeerHandler {
         let mut request = self.candidate(request)?;
         // openraft's lease never expires, and only a transfer passes it.
         request.leadership_transfer |= !self.node.core().has_leader();
+        let (vote, log) = (model::Vote::of(&request.vote), model::Entry::of(request.last_log_id));
         let response = self.node.core().raft.vote(request).await.map_err(unavailable)?;
+        if response.vote_granted {
+            self.node.core().trace.did(|| Event::Granted { vote, log });
+        }
         Ok(Response::new(convert::vote_response_out(&response)))
     }
 

@@ -15,7 +15,10 @@ use keelstone_env::{
     Env,
 };
 use keelstone_mvcc::{Applied, Mvcc, MvccOptions};
-use keelstone_raft::{seed_log_above, DataOwner, RaftError};
+use keelstone_raft::{
+    model::trace::{Event, Process},
+    seed_log_above, DataOwner, RaftError,
+};
 
 use crate::{
     constants::{CLOCK_BEHIND_MS_MAX, CLOCK_UNIX_MS_MIN, RESTORE_REVISIONS_MIN, START_REVISION_MAX},
@@ -127,11 +130,22 @@ impl Restore {
         if LifecycleBug::FixedEpoch.is_planted() {
             return self.revision.saturating_add(EPOCH_REVISIONS);
         }
-        let by_clock = i64::try_from(self.unix_ms.saturating_mul(1000)).unwrap_or(i64::MAX);
+        Self::start_above(self.known_revision(), self.unix_ms)
+    }
+
+    fn known_revision(&self) -> i64 {
+        self.replaced.revision.max(self.revision)
+    }
+
+    /// The rule of [`Restore::start_revision`], for `sim-tests/model`. It is no part of the crate's interface.
+    #[doc(hidden)]
+    pub fn start_above(known: i64, unix_ms: u64) -> i64 {
+        let by_clock = i64::try_from(unix_ms.saturating_mul(1000)).unwrap_or(i64::MAX);
         // A start far ahead of the clock would be above that of a later restore which knows nothing of this one.
-        match self.replaced.revision.max(self.revision) {
-            known if known < by_clock => by_clock.max(known.saturating_add(RESTORE_REVISIONS_MIN)),
-            known => known.saturating_add(EPOCH_REVISIONS),
+        if known < by_clock {
+            by_clock.max(known.saturating_add(RESTORE_REVISIONS_MIN))
+        } else {
+            known.saturating_add(EPOCH_REVISIONS)
         }
     }
 
@@ -206,6 +220,7 @@ impl Restore {
                 format_time(self.unix_ms)
             )));
         }
+        Process::begin(|| Event::Restored { known: self.known_revision(), unix_ms: self.unix_ms, start });
         let raised = |bump_revisions| Epoch { bump_revisions, mark_compacted: true };
         let (epoch, agree_above) = match self.epoch {
             Some(epoch) => (epoch, 0),

@@ -11,6 +11,7 @@ use crate::{
         describe::Description,
         formation::{cluster_exists, judge, objection, Answer, Verdict},
     },
+    model::trace::Event,
     types::StoredMembership,
     RaftError,
 };
@@ -33,7 +34,14 @@ pub(super) async fn may_found(core: &Core) -> Result<bool, RaftError> {
             return Err(RaftError::Fatal(why));
         }
         match judge(config.cluster_id, config.members.len(), &answers) {
-            Verdict::TakePart => Ok(Some(answers.values().all(|answer| answer.is_new))),
+            Verdict::TakePart if answers.values().all(|answer| answer.is_new) => {
+                core.trace.did(|| Event::Founds {
+                    founders: config.members.len(),
+                    reports: founders.iter().map(|(id, found)| (*id, found.traced())).collect(),
+                });
+                Ok(Some(true))
+            }
+            Verdict::TakePart => Ok(Some(false)),
             Verdict::Refuse(why) => Err(RaftError::Fatal(why)),
             Verdict::Wait => Ok(None),
         }

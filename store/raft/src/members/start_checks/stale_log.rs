@@ -14,6 +14,7 @@ use crate::{
         describe::Description,
         succession::check_successors,
     },
+    model::{self, trace::Event},
     transport::convert,
     types::{log_id, StoredMembership, Vote},
     MemberInfo, RaftError,
@@ -48,9 +49,10 @@ pub(super) async fn catch_up(core: &Core) -> Result<(), RaftError> {
     let mut membership = core.logged_membership();
     let mut said = false;
     loop {
-        if let Some(target) = ask_for_target(core, &mut membership).await? {
+        if let Some(target) = ask_twice(core, &mut membership).await? {
             *core.vote_floor.lock().unwrap_or_else(PoisonError::into_inner) = target.last_log_id;
             close_term(core, target.term).await?;
+            core.trace.did(|| Event::Resumes(model::Entry::of(target.last_log_id)));
             core.take_part()?;
         } else if !std::mem::replace(&mut said, true) {
             tracing::warn!(
@@ -73,6 +75,17 @@ pub(super) async fn catch_up(core: &Core) -> Result<(), RaftError> {
             return Ok(());
         }
     }
+}
+
+/// One round of answers can miss an entry that this member has acknowledged: a follower answers before it has the entry,
+/// and the leader, which has committed it meanwhile without its own disk, answers after a crash. The follower has it in
+/// any later round.
+async fn ask_twice(core: &Core, membership: &mut StoredMembership) -> Result<Option<Position>, RaftError> {
+    let Some(first) = ask_for_target(core, membership).await? else { return Ok(None) };
+    Ok(ask_for_target(core, membership).await?.map(|second| Position {
+        term: first.term.max(second.term),
+        last_log_id: first.last_log_id.max(second.last_log_id),
+    }))
 }
 
 /// Asks the members of `membership`, which becomes the newest that any of them knows.
@@ -110,10 +123,15 @@ async fn ask_for_target(core: &Core, membership: &mut StoredMembership) -> Resul
         };
         let report = |found: &Description| Report {
             position: Position { term: found.term, last_log_id: last(found) },
-            is_reliable: !found.catching_up && found.last_log_id.is_some(),
+            is_reliable: found.is_reliable(),
         };
         let reports = answers.values().map(|found| (found.member_id, report(found))).collect();
-        return Ok(catch_up::target(own, &configs, &reports));
+        let target = catch_up::target(own, &configs, &reports);
+        if target.is_some() {
+            let reports = || answers.values().map(|found| (found.member_id, found.traced())).collect();
+            core.trace.did(|| Event::Asked { voters: configs, reports: reports() });
+        }
+        return Ok(target);
     }
 }
 
