@@ -42,6 +42,11 @@ pub(crate) const STRETCHES_LISTED_MAX: usize = 8;
 pub(crate) const LINEAGE_CLUSTERS_MAX: usize = 64;
 /// Keys in a page of [`Contents`](crate::Contents); the next page has the following ones.
 pub const PAGE_KEYS_MAX: i64 = 100;
+/// The memory of a [`History`](crate::archive::History)'s indexes, in bytes; at the limit the least recently used ones are
+/// dropped. One file's index may exceed it.
+pub const HISTORY_INDEX_BYTES_MAX: usize = 256 << 20;
+/// The values in a page of the history, in bytes; the page ends with the key or revision that reaches it.
+pub const HISTORY_PAGE_BYTES_MAX: usize = 4 << 20;
 /// How often leases are compared.
 pub const LEASE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between full backups, by default.

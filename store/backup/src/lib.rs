@@ -15,3 +15,9 @@ pub mod etcd;
 pub use bulk::{throttle, write_in_steps};
 pub use contents::Contents;
 pub use error::BackupError;
+
+/// The offset in a file of `part`, which is a slice of `whole`, which was read at `offset`. 0 for an empty part.
+fn offset_of(part: &[u8], whole: &[u8], offset: u64) -> u64 {
+    debug_assert!(part.is_empty() || whole.as_ptr_range().contains(&part.as_ptr()));
+    part.first().map_or(0, |_| offset + (part.as_ptr().addr() - whole.as_ptr().addr()) as u64)
+}

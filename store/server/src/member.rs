@@ -64,6 +64,7 @@ pub(crate) struct Member {
     pub snapshots: Arc<tokio::sync::Semaphore>,
     /// How far the backup is, if one is kept.
     pub backup: std::sync::Mutex<Option<watch::Receiver<keelstone_backup::archive::Progress>>>,
+    pub backup_flush_requests: Arc<tokio::sync::Notify>,
     /// Held by the task that compacts physically.
     pub compaction: Mutex<()>,
     /// Held while disk space is reclaimed.
@@ -106,6 +107,7 @@ impl Member {
             watched_ahead: Arc::new(tokio::sync::Semaphore::new(crate::constants::WATCHED_AHEAD_BYTES_MAX)),
             snapshots: Arc::new(tokio::sync::Semaphore::new(crate::constants::SNAPSHOTS_MAX)),
             backup: std::sync::Mutex::default(),
+            backup_flush_requests: Arc::default(),
             compaction: Mutex::default(),
             reclaiming: Arc::default(),
             own_alarm: Mutex::default(),

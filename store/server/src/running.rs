@@ -44,6 +44,12 @@ impl RunningStore {
         self.member.cluster_id
     }
 
+    /// Returns a function that asks this member's backup to write its waiting changes now.
+    pub fn backup_flusher(&self) -> impl Fn() + Send + Sync + 'static {
+        let requests = Arc::clone(&self.member.backup_flush_requests);
+        move || requests.notify_one()
+    }
+
     /// `ip:port` of the client listener.
     pub fn client_address(&self) -> &str {
         &self.client_address

@@ -18,6 +18,7 @@
 mod folder;
 mod frame;
 mod grpc_source;
+mod history;
 mod lineage;
 mod log;
 mod mvcc_source;
@@ -34,6 +35,7 @@ mod verify;
 pub use folder::{Folder, Full, SegmentName};
 pub use frame::{Change, Frame, LeaseMark};
 pub use grpc_source::{GrpcSource, GrpcSourceOptions};
+pub use history::{ChangePage, History, KeyChange, Moment};
 pub use lineage::Lineage;
 pub use mvcc_source::MvccSource;
 pub use plan::{plan, Plan, Survey, Target};

@@ -202,7 +202,7 @@ fn cover(folder: &Folder, name: SegmentName, points: &mut Vec<Point>) -> Covered
     Covered { name, through, damage }
 }
 
-fn timeline(fulls: impl Iterator<Item = (i64, u64)>, frames: Vec<Point>) -> Timeline {
+pub(super) fn timeline(fulls: impl Iterator<Item = (i64, u64)>, frames: Vec<Point>) -> Timeline {
     // A member without a quorum takes full backups too, of a revision that its log had long before.
     let is_news = |(revision, unix_ms): &(i64, u64)| {
         !frames.iter().any(|frame| frame.revision == *revision && frame.unix_ms <= *unix_ms)

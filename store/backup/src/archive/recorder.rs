@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream, StreamExt};
 use keelstone_env::{DiskFile, Env, OpenMode};
 use tokio::{
-    sync::{watch, Mutex},
+    sync::{watch, Mutex, Notify},
     time::MissedTickBehavior,
 };
 
@@ -64,6 +64,7 @@ pub struct Recorder {
     progress: watch::Sender<Progress>,
     /// Held while the log is written, so that nothing is under way any more when [`Recorder::run`] returns.
     writing: Arc<Mutex<()>>,
+    flush_requests: Arc<Notify>,
 }
 
 /// How fast a full backup is taken. One that a user or the log waits for is not throttled.
@@ -82,7 +83,22 @@ impl Recorder {
         let owner = env.random().uuid();
         folder.take_over(&owner)?;
         let progress = watch::Sender::new(Progress { version: 1, ..Progress::default() });
-        Ok(Self { env, folder, source, options, owner, progress, writing: Arc::default() })
+        Ok(Self {
+            env,
+            folder,
+            source,
+            options,
+            owner,
+            progress,
+            writing: Arc::default(),
+            flush_requests: Arc::default(),
+        })
+    }
+
+    /// Also writes the waiting changes whenever `requests` is notified, for a reader who needs the newest ones.
+    #[must_use]
+    pub fn with_flush_requests(self, requests: Arc<Notify>) -> Self {
+        Self { flush_requests: requests, ..self }
     }
 
     /// How far the backup is, from now on.
@@ -178,6 +194,7 @@ impl Recorder {
                     self.note_predecessors(&mut predecessors).await?;
                     self.tell(&log, cluster_id).await?;
                 }
+                () = self.flush_requests.notified() => self.flush(&mut log, cluster_id).await?,
                 done = async { match &mut full { Some(full) => full.await, None => std::future::pending().await } } => {
                     full = None;
                     tracing::info!(revision = done?, "a full backup is complete");

@@ -30,7 +30,7 @@ use prost::Message;
 use super::frame::Frame;
 use crate::{
     constants::{COPY_BYTES, FRAME_BYTES_MAX},
-    BackupError,
+    offset_of, BackupError,
 };
 
 const MAGIC: &[u8; 7] = b"KSBLOG\0";
@@ -172,6 +172,8 @@ pub struct SegmentReader {
     is_open: bool,
     sealed: bool,
     through: i64,
+    /// The payload of the last frame that was read.
+    payload: Bytes,
 }
 
 impl SegmentReader {
@@ -191,7 +193,7 @@ impl SegmentReader {
         let header = SegmentHeader::decode(&header)?;
         let through = header.first_revision.saturating_sub(1);
         let offset = HEADER_BYTES as u64;
-        Ok(Self { file, header, length, offset, frames: 0, is_open, sealed: false, through })
+        Ok(Self { file, header, length, offset, frames: 0, is_open, sealed: false, through, payload: Bytes::new() })
     }
 
     pub fn header(&self) -> SegmentHeader {
@@ -208,6 +210,11 @@ impl SegmentReader {
         (self.offset, self.frames)
     }
 
+    /// Where the file has a value of the last frame that was read. Decoded values are slices of the payload.
+    pub(super) fn offset_of(&self, value: &Bytes) -> u64 {
+        offset_of(value, &self.payload, self.offset - self.payload.len() as u64)
+    }
+
     /// Skips to a [`SegmentReader::position`] that an earlier reader of this file reached.
     pub fn skip_to(&mut self, (offset, frames): (u64, u32)) {
         (self.offset, self.frames) = (offset.min(self.length), frames);
@@ -222,7 +229,7 @@ impl SegmentReader {
         if self.offset == self.length {
             return if self.is_open || self.sealed { Ok(None) } else { Err(self.damaged("it ends too early")) };
         }
-        let Some((frame, end)) = self.frame_at(self.offset, Some(self.frames))? else {
+        let Some((frame, payload)) = self.frame_at(self.offset, Some(self.frames))? else {
             if self.is_open && !self.any_frame_after(self.offset)? {
                 return Ok(None);
             }
@@ -232,7 +239,8 @@ impl SegmentReader {
             return Err(self.damaged("frames after the last one"));
         }
         self.check(&frame)?;
-        (self.offset, self.frames) = (end, self.frames + 1);
+        self.offset += (FRAME_HEADER_BYTES + payload.len()) as u64;
+        (self.frames, self.payload) = (self.frames + 1, payload);
         (self.sealed, self.through) = (frame.sealed, frame.through);
         Ok(Some(frame))
     }
@@ -253,8 +261,8 @@ impl SegmentReader {
         Ok(())
     }
 
-    /// The whole frame at `offset` and where it ends; `None` if there is no whole frame.
-    fn frame_at(&self, offset: u64, number: Option<u32>) -> Result<Option<(Frame, u64)>, BackupError> {
+    /// The whole frame at `offset` and its payload; `None` if there is no whole frame.
+    fn frame_at(&self, offset: u64, number: Option<u32>) -> Result<Option<(Frame, Bytes)>, BackupError> {
         if self.length - offset < FRAME_HEADER_BYTES as u64 {
             return Ok(None);
         }
@@ -277,7 +285,8 @@ impl SegmentReader {
         if crc != frame_crc(found, length, &payload) {
             return Ok(None);
         }
-        Ok(Frame::decode(Bytes::from(payload)).ok().map(|frame| (frame, end)))
+        let payload = Bytes::from(payload);
+        Ok(Frame::decode(payload.clone()).ok().map(|frame| (frame, payload)))
     }
 
     /// Whether a whole frame begins anywhere after `offset`.

@@ -7,7 +7,7 @@ use super::{
     cursor::{Cursor, Item, Value},
     page::{Meta, PageHeader, BRANCH, BUCKET_HEADER_BYTES, HEADER_BYTES, LEAF},
 };
-use crate::{constants::BOLT_PAGE_READ_BYTES_MAX, BackupError};
+use crate::{constants::BOLT_PAGE_READ_BYTES_MAX, offset_of, BackupError};
 
 /// An open bbolt file. Reads a page at a time; whatever the bytes are, it neither panics nor reads more than
 /// [`BOLT_PAGE_READ_BYTES_MAX`] at once.
@@ -37,6 +37,8 @@ pub(super) struct Page {
     pub header: PageHeader,
     /// All of it, the header too.
     pub bytes: Bytes,
+    /// Where the file has them.
+    pub offset: u64,
 }
 
 impl Page {
@@ -108,7 +110,7 @@ impl Bolt {
         }
         let mut bytes = BytesMut::zeroed(usize::try_from(length).map_err(|_| BackupError::damaged("a page"))?);
         self.file.read_exact_at(&mut bytes, id * page_bytes)?;
-        Ok(Page { header, bytes: bytes.freeze() })
+        Ok(Page { header, bytes: bytes.freeze(), offset: id * page_bytes })
     }
 }
 
@@ -165,8 +167,8 @@ impl Bucket {
         Cursor::new(self.clone()).last()
     }
 
-    /// The bucket that a leaf's value describes.
-    pub(super) fn from_value(bolt: &Bolt, value: &Bytes) -> Result<Self, BackupError> {
+    /// The bucket that a value in `leaf` describes.
+    pub(super) fn from_value(bolt: &Bolt, leaf: &Page, value: &Bytes) -> Result<Self, BackupError> {
         if value.len() < BUCKET_HEADER_BYTES {
             return Err(BackupError::damaged(format!("a bucket of {} bytes", value.len())));
         }
@@ -177,7 +179,8 @@ impl Bucket {
         let bytes = value.slice(BUCKET_HEADER_BYTES..);
         match PageHeader::decode(&bytes) {
             Some(header) if header.kind == LEAF => {
-                Ok(Self { bolt: bolt.clone(), root: Start::Inline(Page { header, bytes }) })
+                let offset = offset_of(&bytes, &leaf.bytes, leaf.offset);
+                Ok(Self { bolt: bolt.clone(), root: Start::Inline(Page { header, bytes, offset }) })
             }
             _ => Err(BackupError::damaged("an inline bucket is not a leaf")),
         }

@@ -4,7 +4,7 @@ use super::{
     bolt::{Bucket, Page, Start},
     page::{BRANCH_ELEMENT_BYTES, BUCKET_FLAG, HEADER_BYTES, LEAF_ELEMENT_BYTES},
 };
-use crate::{constants::BOLT_DEPTH_MAX, BackupError};
+use crate::{constants::BOLT_DEPTH_MAX, offset_of, BackupError};
 
 /// An entry of a bucket.
 #[derive(Clone)]
@@ -53,6 +53,11 @@ impl Cursor {
         }
         self.last_key = Some(item.key.clone());
         Ok(Some(item))
+    }
+
+    /// Where the file has a slice of the last entry.
+    pub(crate) fn offset_of(&self, part: &[u8]) -> u64 {
+        self.path.iter().flatten().last().map_or(0, |(leaf, _)| offset_of(part, &leaf.bytes, leaf.offset))
     }
 
     fn advance(&mut self, path: &mut Vec<(Page, usize)>) -> Result<Option<Item>, BackupError> {
@@ -113,7 +118,7 @@ fn leaf_item(bucket: &Bucket, page: &Page, at: usize) -> Result<Item, BackupErro
     let value = if flags & BUCKET_FLAG == 0 {
         Value::Bytes(value)
     } else {
-        Value::Bucket(Bucket::from_value(&bucket.bolt, &value)?)
+        Value::Bucket(Bucket::from_value(&bucket.bolt, page, &value)?)
     };
     Ok(Item { key, value })
 }

@@ -173,6 +173,11 @@ pub struct EtcdRows {
 }
 
 impl EtcdRows {
+    /// Where the file has the value of the last row.
+    pub(crate) fn offset_of(&self, value: &[u8]) -> u64 {
+        self.cursor.as_ref().map_or(0, |cursor| cursor.offset_of(value))
+    }
+
     /// The next row; `None` after the last.
     #[allow(clippy::should_implement_trait)] // as bbolt's cursor
     pub fn next(&mut self) -> Result<Option<Row>, BackupError> {

@@ -26,16 +26,16 @@ use keelstone_mvcc::{AuthContent, AuthStatus, Op};
 use proptest::prelude::*;
 use tempfile::TempDir;
 
-fn source(store: &Store) -> Arc<dyn Source> {
+pub fn source(store: &Store) -> Arc<dyn Source> {
     Arc::new(MvccSource::new(Env::os(), Arc::clone(&store.mvcc), 7, About::default()))
 }
 
-fn options(dir: &Path) -> RecorderOptions {
+pub fn options(dir: &Path) -> RecorderOptions {
     RecorderOptions { flush_interval: Duration::from_millis(2), segment_bytes: 2_000, ..RecorderOptions::new(dir) }
 }
 
 /// Backs `store` up until the backup holds all of it.
-async fn catch_up(source: Arc<dyn Source>, store: &Store, options: RecorderOptions) -> Result<(), BackupError> {
+pub async fn catch_up(source: Arc<dyn Source>, store: &Store, options: RecorderOptions) -> Result<(), BackupError> {
     let recorder = Recorder::new(Env::os(), source, options)?;
     let mut progress = recorder.progress();
     let revision = store.mvcc.revision();

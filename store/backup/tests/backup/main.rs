@@ -6,3 +6,4 @@ mod common;
 mod archive;
 mod bbolt;
 mod etcd;
+mod history;

@@ -81,6 +81,7 @@ async fn run(member: &Arc<Member>, options: &RecorderOptions, was_damaged: bool)
     let source = Arc::new(MemberSource { state, raft: member.raft.clone() });
     let options = options.clone();
     let recorder = env.clone().offload(move || Recorder::new(env, source, options)).await?;
+    let recorder = recorder.with_flush_requests(Arc::clone(&member.backup_flush_requests));
     *member.backup.lock().unwrap_or_else(PoisonError::into_inner) = Some(recorder.progress());
     let mut stop = Box::pin(async {
         tokio::select! {
