@@ -95,6 +95,18 @@ impl JobController {
         plan
     }
 
+    /// The Job stays until its pods are gone. One that has changed meanwhile may have a longer time to live.
+    async fn delete_if_expired(&self, job: &Job, plan: &plan::Plan) -> ClientResult<()> {
+        if !self.deletes_expired || !plan.expired || job.is_terminating() {
+            return Ok(());
+        }
+        let options = DeleteOptions::unchanged(job).propagation(Propagation::Foreground);
+        match self.client.namespaced::<Job>(job.namespace()).delete(job.name(), &options).await {
+            Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     async fn write_status(&self, job: &Job, plan: &plan::Plan) -> ClientResult<()> {
         if !plan::status_differs(&job.status.clone().unwrap_or_default(), &plan.status) {
             return Ok(());
@@ -187,7 +199,10 @@ impl Reconciler for JobController {
         };
         let manager = job.spec.as_ref().and_then(|spec| spec.managed_by.as_deref());
         if manager.is_some_and(|manager| manager != MANAGED_BY_US) {
-            return Ok(Action::Done);
+            // Whoever has run it, a finished Job expires.
+            let plan = if finish::is_finished(&job) { self.plan(&job, &[]) } else { plan::Plan::default() };
+            self.delete_if_expired(&job, &plan).await?;
+            return Ok(plan.next.map_or(Action::Done, Action::Requeue));
         }
         let written = self.written.lock().unwrap_or_else(PoisonError::into_inner).get(key).copied().unwrap_or(0);
         // A restore may have undone that write. Then the cache passes its version, and the Job never does.
@@ -201,13 +216,7 @@ impl Reconciler for JobController {
         let cached = self.pods.claim(&*job, &selector_of(&job), all).await?;
         let pods = self.pods.current(&*job, cached, all).await?;
         let mut plan = self.plan(&job, &pods);
-        if self.deletes_expired && plan.expired && !job.is_terminating() {
-            let options = DeleteOptions::uid(job.uid()).propagation(Propagation::Background);
-            return match self.client.namespaced::<Job>(namespace).delete(name, &options).await {
-                Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error.into()),
-                _ => Ok(Action::Done),
-            };
-        }
+        self.delete_if_expired(&job, &plan).await?;
         self.write_status(&job, &plan).await?;
         // A pod that goes with its finalizer would count as failed.
         let kept = self.release(key, plan.release).await?;
