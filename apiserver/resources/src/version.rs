@@ -3,7 +3,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use keelstone_machinery::{field::Causes, meta, status::ApiResult, ResourceInfo};
 use keelstone_registry::{Column, Conversion, Resource, WriteContext};
-use keelstone_storage::Convert;
+use keelstone_storage::{Convert, StoredObject};
 use serde_json::Value;
 
 /// A second version of a kind that is stored in another one. Its objects are brought into the stored version, and what that
@@ -125,9 +125,11 @@ impl Convert for Both {
     }
 
     /// A conversion may lose parts of a spec, such as the order of an autoscaler's metrics. The same generation means
-    /// that the write has not changed the spec.
-    fn restore(&self, new: &mut Value, old: &Value) {
-        let is_same = meta::generation(old) > 0 && meta::generation(new) == meta::generation(old);
+    /// that the write has not changed the spec. Nor does a deletion, although it increments the generation.
+    fn restore(&self, new: &mut Value, old: &StoredObject) {
+        let old = &*old.tree();
+        let is_deletion = meta::deletion_timestamp(new).is_some() && meta::deletion_timestamp(old).is_none();
+        let is_same = is_deletion || meta::generation(old) > 0 && meta::generation(new) == meta::generation(old);
         if let Some(spec) = old.get("spec").filter(|_| is_same) {
             new["spec"] = spec.clone();
         }

@@ -21,7 +21,7 @@ pub trait Convert: Send + Sync + 'static {
     async fn convert(&self, objects: Vec<Value>, api_version: &str) -> ApiResult<Vec<Value>>;
 
     /// Gives an updated object back what the way through another version has changed. Both are in the stored version.
-    fn restore(&self, _new: &mut Value, _old: &Value) {}
+    fn restore(&self, _new: &mut Value, _old: &StoredObject) {}
 }
 
 /// The objects of a resource in another version than the one in which they are stored. All above it (registry, admission,
@@ -179,7 +179,7 @@ impl Update for Converting<'_> {
         Ok(match self.update.update(shown.as_ref()).await? {
             Verdict::Write { object, ttl_s } => {
                 let mut object = self.storage.to_store(object).await?;
-                current.into_iter().for_each(|old| self.storage.convert.restore(&mut object, &old.tree()));
+                current.into_iter().for_each(|old| self.storage.convert.restore(&mut object, old));
                 Verdict::Write { object, ttl_s }
             }
             other => other,

@@ -95,6 +95,10 @@ impl Merger {
                 let gone = value.as_array().ok_or("invalid patch format of primitive list")?;
                 let gone: BTreeSet<String> = gone.iter().map(Value::to_string).collect();
                 if let Some(Value::Array(list)) = original.get_mut(name) {
+                    let has_key = self.field(schema, name).is_some_and(|field| field.merge_key.is_some());
+                    if !has_key && list.iter().any(Value::is_object) {
+                        return Err(format!("{key} needs a list of primitive values; to change {name}, replace it"));
+                    }
                     list.retain(|item| !gone.contains(&item.to_string()));
                 }
             } else if let Some(name) = key.strip_prefix(ELEMENT_ORDER) {

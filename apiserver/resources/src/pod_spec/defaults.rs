@@ -56,6 +56,7 @@ pub fn pod_only(spec: &mut Value) {
             }
             if let Some(resources) = get_mut(container, "resources") {
                 requests_from_limits(resources);
+                drop_empty_amounts(resources);
             }
         }
     }
@@ -83,6 +84,15 @@ fn requests_from_limits(resources: &mut Value) {
     let Some(requests) = child(resources, "requests") else { return };
     for (name, limit) in limits {
         default_if_absent(requests, &name, limit);
+    }
+}
+
+/// kube-apiserver never sends `requests: {}`. A kubelet that gets it reports requests that the container does not have.
+fn drop_empty_amounts(resources: &mut Value) {
+    for list in ["limits", "requests"] {
+        if at(resources, list).as_object().is_some_and(Map::is_empty) {
+            remove(resources, list);
+        }
     }
 }
 
@@ -259,6 +269,16 @@ mod tests {
         pod_spec(&mut spec);
         assert_eq!(at(&spec, "enableServiceLinks"), &Value::Null);
         assert_eq!(spec["containers"][0]["resources"], json!({"limits": {"cpu": "1"}}));
+    }
+
+    #[test]
+    fn the_containers_of_a_pod_have_no_empty_amounts() {
+        let (cpu, container) = (json!({"cpu": "1"}), |resources: Value| json!([{"resources": resources}]));
+        let mut spec = json!({"initContainers": container(json!({"limits": {}})),
+            "containers": container(json!({"limits": {}, "requests": cpu}))});
+        pod_only(&mut spec);
+        assert_eq!(spec["initContainers"], container(json!({})));
+        assert_eq!(spec["containers"], container(json!({"requests": cpu})));
     }
 
     #[test]
