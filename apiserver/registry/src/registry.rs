@@ -9,7 +9,7 @@ use keelstone_machinery::{
     gvk::{GroupResource, GroupVersionResource},
     meta,
 };
-use keelstone_storage::{CachedStorage, Cacher, Convert, ConvertedStorage, Storage, StorageConfig};
+use keelstone_storage::{CachedStorage, Cacher, Convert, ConvertedStorage, PastState, Storage, StorageConfig};
 
 use crate::{constants::READY_POLL, Resource, ResourceStore, SharedResource};
 
@@ -18,6 +18,9 @@ pub struct Registry {
     env: Env,
     cacher: Arc<Cacher>,
     stores: RwLock<BTreeMap<GroupVersionResource, Arc<ResourceStore>>>,
+    built_in: Vec<&'static dyn Resource>,
+    /// Set if this registry shows the past.
+    past: Option<Arc<dyn PastState>>,
 }
 
 /// A CustomResourceDefinition's kind, as it is served from now on.
@@ -30,6 +33,9 @@ pub struct CustomKind {
     /// Objects that were stored in another version differ in more than the version's name, so that each has to be converted.
     pub differs: bool,
 }
+
+/// How a resource gets its cache.
+type Cached = fn(&Cacher, StorageConfig) -> Arc<CachedStorage>;
 
 fn config(resource: &SharedResource) -> StorageConfig {
     let (restored, selected) = (resource.clone(), resource.clone());
@@ -47,11 +53,32 @@ fn is_version_of(gvr: &GroupVersionResource, resource: &GroupResource) -> bool {
 
 impl Registry {
     pub fn new(env: Env, cacher: Arc<Cacher>, resources: Vec<&'static dyn Resource>) -> Arc<Self> {
-        let registry = Self { env, cacher, stores: RwLock::default() };
-        for resource in resources {
-            registry.add(resource);
+        Arc::new(Self::with(env, cacher, resources, None))
+    }
+
+    /// The built-in resources as they were, read-only. [`Registry::serve`] adds the custom ones.
+    pub fn at(&self, past: Arc<dyn PastState>) -> Self {
+        Self::with(self.env.clone(), self.cacher.clone(), self.built_in.clone(), Some(past))
+    }
+
+    fn with(
+        env: Env,
+        cacher: Arc<Cacher>,
+        built_in: Vec<&'static dyn Resource>,
+        past: Option<Arc<dyn PastState>>,
+    ) -> Self {
+        let registry = Self { env, cacher, stores: RwLock::default(), built_in, past };
+        for resource in &registry.built_in {
+            registry.add(*resource);
         }
-        Arc::new(registry)
+        registry
+    }
+
+    fn storage(&self, config: StorageConfig, cached: Cached) -> Arc<dyn Storage> {
+        match &self.past {
+            Some(past) => self.cacher.past(config, past.clone()),
+            None => cached(&self.cacher, config),
+        }
     }
 
     /// Serves a resource from now on; begins to fill its cache.
@@ -59,7 +86,7 @@ impl Registry {
         let resource = resource.into();
         let stored = resource.conversion().and_then(|there| Some((self.by_resource(&there.resource)?, there)));
         let Some((store, there)) = stored else {
-            let storage = self.cacher.storage(config(&resource));
+            let storage = self.storage(config(&resource), Cacher::storage);
             return self.insert(ResourceStore::new(self.env.clone(), resource, storage));
         };
         let (stored, version) = (store.storage().clone(), resource.info().gvk().api_version());
@@ -91,7 +118,7 @@ impl Registry {
         self.serve_from(kind, Cacher::storage);
     }
 
-    fn serve_from(&self, kind: CustomKind, storage_of: fn(&Cacher, StorageConfig) -> Arc<CachedStorage>) {
+    fn serve_from(&self, kind: CustomKind, cached: Cached) {
         let stored = SharedResource::from(kind.stored);
         let (resource, stored_version) = (stored.info().group_resource(), stored.info().gvk().api_version());
         let mut config_of_stored = config(&stored).with_storage_version(&stored_version);
@@ -103,7 +130,7 @@ impl Registry {
                 restored.restore(object);
             });
         }
-        let storage = storage_of(&self.cacher, config_of_stored.optional());
+        let storage = self.storage(config_of_stored.optional(), cached);
         let versions: Vec<GroupVersionResource> = kind.served.iter().map(|served| served.info().gvr()).collect();
         let schemas: Vec<_> = kind.served.iter().map(|served| served.schema()).chain([stored.schema()]).collect();
         for served in kind.served {

@@ -234,3 +234,13 @@ pub const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(crate) const MIGRATION_CHECK_OBJECTS_MAX: usize = 500;
 /// The place of cluster DNS among the usable addresses of the Services' range, from 0: the tenth, as everywhere.
 pub const DNS_ADDRESS_INDEX: u32 = 9;
+
+/// Reads of the past that run at once. More wait for so long, and then get 429.
+pub(crate) const HISTORY_REQUESTS_MAX: usize = 4;
+pub(crate) const HISTORY_WAIT_MAX: Duration = Duration::from_secs(20);
+/// The changes that one page of the history examines; the next page has the older ones.
+pub(crate) const HISTORY_PAGE_CHANGES_MAX: usize = 500;
+/// Past revisions whose kinds are kept ready; at the limit the least recently used one is dropped.
+pub(crate) const HISTORY_VIEWS_MAX: usize = 4;
+/// The history's memory is freed when nobody has read it for so long.
+pub(crate) const HISTORY_IDLE_TIME: Duration = Duration::from_secs(15 * 60);

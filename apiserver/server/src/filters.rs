@@ -33,7 +33,7 @@ use crate::{
     context::Context,
     fence,
     flow::{Class, Seat},
-    handlers, health,
+    handlers, health, history,
     metrics::Labels,
     network_view, paths, perturb,
     query::Query,
@@ -91,7 +91,7 @@ async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -
     let query = Query::parse(head.uri.query().unwrap_or_default());
     let info = RequestInfo::parse(&head.method, head.uri.path(), &query);
     let long_running = info.is_long_running(&query);
-    let store = state.registry.get(&info.group, &info.version, &info.resource);
+    let store = state.registry.get(&info.group, &info.version, &info.resource).filter(|_| !info.is_past());
     if let (None, Some(authority)) = (head.headers.get(header::HOST), head.uri.authority()) {
         // HTTP/2 names the host beside the headers.
         if let Ok(host) = authority.as_str().parse() {
@@ -165,7 +165,10 @@ async fn run_filters(
         Ok(time_max) => time_max,
         Err(error) => return respond::status(&error, style),
     };
-    let attributes = context.info.attributes(&context.user);
+    let attributes = match &context.info {
+        info if info.is_past() && !info.is_resource => history::permission(&context.user, &info.namespace),
+        info => info.attributes(&context.user),
+    };
     let class = state.flow.classify(&attributes, context.info.is_read());
     // A request that lasts for as long as its client wants takes no seat; a watch takes one until it is open.
     let takes_seat = !long_running || context.info.verb == "watch";
@@ -304,6 +307,10 @@ async fn authorize_and_handle(
         }
         Ok(()) => {}
     }
+    let turn = match context.info.is_past() {
+        true => Box::pin(history::admit(state, &context, attributes)).await?,
+        false => None,
+    };
     let fence = fence::take(state, &mut context).await?;
     if let Some(remote) = state.aggregation.find(&context.info.path) {
         if let Some(fence) = fence {
@@ -316,7 +323,7 @@ async fn authorize_and_handle(
     }
     if context.info.is_proxy() {
         // A body that is passed on is never in memory as a whole, however large it is.
-        return handle(state, context, body).await;
+        return handle(state, context, turn, body).await;
     }
     // The body's memory counts until the request has ended.
     let mut room = None;
@@ -331,11 +338,11 @@ async fn authorize_and_handle(
         body::empty()
     };
     if !takes_seat {
-        return Fence::scope(fence, handle(state, context, body)).await;
+        return Fence::scope(fence, handle(state, context, turn, body)).await;
     }
     let watching = state.flow.watch(&context);
     let seat = take_seat(state, class, &context).await?;
-    let answer = Fence::scope(fence, handle(state, context, body)).await;
+    let answer = Fence::scope(fence, handle(state, context, turn, body)).await;
     seat.leave();
     let answer = answer?;
     if let Some(watching) = watching {
@@ -364,7 +371,15 @@ async fn take_seat(state: &State, class: &Class, context: &Context) -> ApiResult
 }
 
 /// Runs the handler, with the faults that a perturbation plan injects before and after it.
-async fn handle(state: &Arc<State>, mut context: Context, body: Body) -> ApiResult<Response<Body>> {
+async fn handle(
+    state: &Arc<State>,
+    mut context: Context,
+    turn: Option<history::Turn<'_>>,
+    body: Body,
+) -> ApiResult<Response<Body>> {
+    if let Some(turn) = turn {
+        return Box::pin(history::answer(state, context, turn)).await;
+    }
     if !context.info.is_resource {
         return Box::pin(paths::answer(state, &context)).await;
     }

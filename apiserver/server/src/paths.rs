@@ -6,7 +6,7 @@ use http::{header, Method, Response, StatusCode};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde_json::{json, Value};
 
-use crate::{body::Body, context::Context, health, metrics, respond, state::State, zpages};
+use crate::{body::Body, context::Context, documents::Documents, health, metrics, respond, state::State, zpages};
 
 const WELL_KNOWN: &str = "/.well-known/openid-configuration";
 /// The writes of the users that a plan of perturbation names.
@@ -27,20 +27,12 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
     if let Some(response) = health::answer(state, path, &context.query, &context.user).await {
         return Ok(response);
     }
-    let if_none_match = context.header(header::IF_NONE_MATCH);
     let accept = context.header(header::ACCEPT);
     if path.starts_with("/apis") || path.starts_with("/openapi/") {
         state.definitions.try_catch_up(state).await;
     }
-    let served = state.served.newest();
-    if let Some(response) = served.discovery().answer(path, accept, if_none_match, context.pretty()) {
+    if let Some(response) = document(state, context, state.served.newest(), path).await? {
         return Ok(response);
-    }
-    if path.starts_with("/openapi/") {
-        let (path, accept, known) = (path.to_owned(), accept.to_owned(), if_none_match.to_owned());
-        let query = context.query.clone();
-        let make = move || served.openapi.answer(&path, &accept, &query, &known);
-        return state.env.offload(make).await.ok_or_else(ApiStatus::no_such_path);
     }
     let control_plane = || state.control_plane.get().ok_or_else(ApiStatus::no_such_path);
     match path.strip_suffix('/').unwrap_or(path) {
@@ -64,6 +56,25 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
         JWKS => Ok(respond::json(&state.authenticator.issuer().jwks(), false)),
         _ => Ok(nowhere()),
     }
+}
+
+/// A document of discovery or OpenAPI; `None` for any other path.
+///
+/// # Errors
+/// 404.
+pub async fn document(
+    state: &State,
+    context: &Context,
+    served: Arc<Documents>,
+    path: &str,
+) -> ApiResult<Option<Response<Body>>> {
+    let (accept, known) = (context.header(header::ACCEPT), context.header(header::IF_NONE_MATCH));
+    if !path.starts_with("/openapi/") {
+        return Ok(served.discovery().answer(path, accept, known, context.pretty()));
+    }
+    let (path, accept, known, query) = (path.to_owned(), accept.to_owned(), known.to_owned(), context.query.clone());
+    let make = move || served.openapi.answer(&path, &accept, &query, &known);
+    state.env.offload(make).await.map(Some).ok_or_else(ApiStatus::no_such_path)
 }
 
 /// The answer where not even a group of resources is.

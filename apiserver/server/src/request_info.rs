@@ -5,7 +5,7 @@ use keelstone_machinery::{
     selector::{FieldSelector, LabelSelector},
 };
 
-use crate::query::Query;
+use crate::{history::Route, query::Query};
 
 /// The verb and target of a request, read from its method and path alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,13 +35,19 @@ const NAMESPACE_SUBRESOURCES: [&str; 2] = ["status", "finalize"];
 impl RequestInfo {
     /// Never fails: a path that is not a resource's is a plain path.
     pub fn parse(method: &Method, path: &str, query: &Query) -> Self {
-        let plain = Self { verb: method.as_str().to_lowercase(), path: path.to_owned(), ..Self::default() };
+        let mut plain = Self { verb: method.as_str().to_lowercase(), path: path.to_owned(), ..Self::default() };
+        let route = Route::of(path);
+        // A read of the past has the attributes of the same read today, and keeps its own path.
+        let path = if let Some(Route::View { path, .. }) = route { path } else { path };
         let parts: Vec<String> = path.split('/').filter(|p| !p.is_empty()).map(percent::decode).collect();
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let (group, version, rest) = match parts.as_slice() {
             ["api", version, rest @ ..] if !rest.is_empty() => ("", *version, rest),
             ["apis", group, version, rest @ ..] if !rest.is_empty() => (*group, *version, rest),
-            _ => return plain,
+            _ => {
+                plain.namespace = route.map(|_| query.get("namespace")).unwrap_or_default().to_owned();
+                return plain;
+            }
         };
         let mut info = Self { is_resource: true, group: group.into(), version: version.into(), ..plain };
         let (forced_watch, rest) = match rest {
@@ -94,6 +100,10 @@ impl RequestInfo {
         if self.verb == "delete" && self.name.is_empty() {
             self.verb = "deletecollection".into();
         }
+    }
+
+    pub(crate) fn is_past(&self) -> bool {
+        Route::of(&self.path).is_some()
     }
 
     /// True if the request may run for as long as its client listens.

@@ -35,6 +35,7 @@ use crate::{
     drain::Drain,
     flow::{self, Flow},
     health::{self, LastFailures, Task},
+    history::{Archive, History},
     listener,
     lister::{self, CacheLister},
     local::LocalService,
@@ -209,6 +210,7 @@ fn build(
         pools: Pools::new(&env, &registry, &lister, config.service_ranges(), config.node_port_range),
         definitions: Definitions::new(&cacher),
         served: Served::new(&registry, &format!("{}:{}", config.advertise_host, config.advertise_port)),
+        history: History::default(),
         metrics: Metrics::default(),
         slow_requests: Default::default(),
         last_failures: LastFailures::default(),
@@ -277,6 +279,11 @@ impl RunningApiServer {
     /// Serves `/statusz/cluster` and `/metrics/store`, and the other members as ComponentStatuses. Only the first call counts.
     pub fn show_control_plane(&self, control_plane: Arc<dyn crate::ControlPlane>) {
         let _ = self.state.control_plane.set(control_plane);
+    }
+
+    /// Serves `/history` from this archive. Only the first call counts.
+    pub fn show_history(&self, archive: Arc<dyn Archive>) {
+        let _ = self.state.history.archive.set(archive);
     }
 
     /// Adds what `metrics` returns, in the Prometheus text form, to `/metrics`.

@@ -29,6 +29,7 @@ use crate::{
     drain::Drain,
     flow::Flow,
     health::{self, LastFailures},
+    history::History,
     memory::Memory,
     metrics::Metrics,
     perturb::Perturber,
@@ -62,6 +63,7 @@ pub struct State {
     pub definitions: Definitions,
     /// The discovery and OpenAPI documents of all kinds.
     pub served: Served,
+    pub history: History,
     pub metrics: Metrics,
     pub slow_requests: SlowRequests,
     pub last_failures: LastFailures,

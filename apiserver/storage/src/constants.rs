@@ -43,6 +43,10 @@ pub const WATCH_DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How many keys one range call to the store returns at most.
 pub const RANGE_PAGE_KEYS_MAX: i64 = 2_000;
+/// The same for a read of the past: a little more than kubectl's page, so that one read serves it.
+pub(crate) const PAST_PAGE_KEYS_MAX: usize = 512;
+/// The JSON of one list of the past, which shares nothing with the cache; a longer one is refused with 400.
+pub(crate) const PAST_LIST_BYTES_MAX: usize = 128 << 20;
 
 /// How many tries one compare-and-set loop makes at most before it answers with a conflict.
 pub const UPDATE_TRIES_MAX: usize = 64;

@@ -24,6 +24,7 @@ mod fence;
 mod lease_pool;
 mod object;
 mod own_writes;
+mod past;
 mod predicate;
 mod selection;
 mod storage;
@@ -43,6 +44,7 @@ pub use error::{too_large_resource_version, too_old_resource_version};
 pub use etcd::EtcdStorage;
 pub use fence::Fence;
 pub use object::StoredObject;
+pub use past::PastState;
 pub use predicate::Predicate;
 pub use storage::{
     Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, Update, Verdict, WatchEvent, WatchEvents,

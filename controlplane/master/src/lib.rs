@@ -5,12 +5,14 @@
 
 mod candidate;
 mod controllers;
+mod history;
 mod shutdown;
 
 use std::{future::Future, path::PathBuf, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, OptionalPlugins, RunningApiServer};
+use keelstone_backup::archive::{Folder, History};
 use keelstone_client::{CancellationToken, Client, ClusterPin, SharedObjects, TcpOptions, TcpTransport};
 use keelstone_controllers::{ControllersConfig, KeyFiles, Selection};
 use keelstone_engine::Engine;
@@ -22,6 +24,7 @@ use tokio::task::JoinHandle;
 
 use candidate::Candidate;
 use controllers::Controllers;
+pub use history::BackupArchive;
 
 /// The leading parts, by the names of their leases.
 const SCHEDULER: &str = "kube-scheduler";
@@ -140,6 +143,10 @@ impl Master {
         // A perturbation plan may hold back the watches of one of the two.
         let standby = config.api.perturbation.is_none().then(Arc::default);
         let api = ApiServer::start_with_plugins(env.clone(), config.api, store.kv(), &admission_plugins).await?;
+        if let Some(backup) = &config.store.backup {
+            let history = History::new(Folder::new(&env, &backup.dir), store.cluster_id());
+            api.show_history(Arc::new(BackupArchive::new(&env, history, store.backup_flusher())));
+        }
         let stop = CancellationToken::new();
         let leading = Parts::new(&env);
         api.accompany(Arc::new(LeadingParts(leading.clone())));

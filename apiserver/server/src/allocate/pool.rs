@@ -16,7 +16,7 @@ use super::{items::Items, records::Records, Owner};
 use crate::constants::ALLOCATION_TRIES_MAX;
 
 /// The group of allocations in the store; it is not served.
-const GROUP: &str = "allocations.keelstone";
+pub const GROUP: &str = "allocations.keelstone";
 
 /// Where the items of a pool come from.
 #[derive(Clone)]

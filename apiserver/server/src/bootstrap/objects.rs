@@ -23,7 +23,7 @@ pub async fn ensure(caller: &ApiCaller, config: &ApiServerConfig) -> ApiResult<(
     let namespaces =
         NAMESPACES.map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}));
     ensure_created(caller, "/api/v1/namespaces", &namespaces).await?;
-    let roles = bootstrap_objects().into_iter().chain(node_services::roles());
+    let roles = bootstrap_objects().into_iter().chain(node_services::roles()).chain([crate::history::role()]);
     let ensured = roles.map(|wanted| async move { ensure_role(caller, &wanted).await });
     stream::iter(ensured).buffer_unordered(BOOTSTRAP_WRITES_MAX).try_collect::<()>().await?;
     defaults::ensure(caller, &config.service_ranges()).await?;

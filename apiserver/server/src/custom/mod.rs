@@ -20,7 +20,7 @@ use keelstone_machinery::{
     gvk::GroupResource,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_registry::{CustomKind, Resource, ResourceStore, SharedResource};
+use keelstone_registry::{CustomKind, Registry, Resource, ResourceStore, SharedResource};
 use keelstone_resources::CustomResource;
 use keelstone_storage::{Cacher, Freshness, ListOptions, StoredObject};
 use serde_json::{json, Value};
@@ -187,6 +187,21 @@ impl Definitions {
             false => ApiStatus::service_unavailable("the CustomResourceDefinitions cannot be read from the store"),
         })
     }
+}
+
+/// Has a registry of the past serve the kinds that its own definitions describe.
+///
+/// # Errors
+/// If these cannot be read.
+pub async fn serve_all(state: &Arc<State>, past: &Registry) -> ApiResult<()> {
+    let Some(store) = past.get(GROUP, "v1", PLURAL) else { return Ok(()) };
+    for object in store.storage().list("", ListOptions::default()).await?.objects {
+        let Some((served, Some(kind))) = read(state, object, None).await else { continue };
+        if past.by_resource(&served.resource).is_none() {
+            past.serve(kind);
+        }
+    }
+    Ok(())
 }
 
 /// Reads a definition, and its kind unless that is the same as `before`.

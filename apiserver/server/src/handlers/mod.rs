@@ -63,6 +63,7 @@ pub async fn answer(state: &Arc<State>, context: &Context, body: Body) -> ApiRes
     };
     if let Some(review) = VIRTUAL.iter().find(asked) {
         return match review.kind {
+            _ if !review.namespaced && !info.namespace.is_empty() => Err(ApiStatus::no_such_path()),
             "Binding" => Box::pin(bind(state, context, body)).await,
             "ComponentStatus" => Box::pin(components::answer(state, context)).await,
             "NodeMetrics" | "PodMetrics" => Box::pin(usage::answer(state, context)).await,
@@ -75,9 +76,22 @@ pub async fn answer(state: &Arc<State>, context: &Context, body: Body) -> ApiRes
         }
         found => found?,
     };
+    answer_from(state, context, store, body).await
+}
+
+/// Answers a request on the resource that `store` has.
+///
+/// # Errors
+/// Any Status.
+pub async fn answer_from(
+    state: &Arc<State>,
+    context: &Context,
+    store: Arc<ResourceStore>,
+    body: Body,
+) -> ApiResult<Response<Body>> {
     let call = Call { state, context, store, notes: Mutex::default() };
     call.check_path()?;
-    let answer = if info.subresource.is_empty() { call.main(body).await } else { call.subresource(body).await };
+    let answer = if context.info.subresource.is_empty() { call.main(body).await } else { call.subresource(body).await };
     let answer = call.pass_notes_on(answer)?;
     state.definitions.answered(state, context).await;
     if websocket::is_asked_for(context) {
@@ -102,9 +116,10 @@ impl Call<'_> {
     fn check_path(&self) -> ApiResult<()> {
         let info = &self.context.info;
         let own = self.store.info();
-        let is_namespaces = own.plural == "namespaces" && own.group.is_empty();
+        // The request was authorized in the namespace of its path, whose rights hold for no other Namespace.
+        let is_own_namespace = own.plural == "namespaces" && own.group.is_empty() && info.name == info.namespace;
         let in_namespace = !info.namespace.is_empty();
-        if in_namespace && !own.namespaced && !is_namespaces {
+        if in_namespace && !own.namespaced && !is_own_namespace {
             return Err(ApiStatus::no_such_path());
         }
         if !in_namespace && own.namespaced && !["list", "watch", "deletecollection"].contains(&info.verb.as_str()) {

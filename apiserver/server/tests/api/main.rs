@@ -16,6 +16,7 @@ mod generated_names;
 mod golden;
 mod gzip;
 mod health;
+mod history;
 mod ingress_key;
 mod issuers;
 mod masters;

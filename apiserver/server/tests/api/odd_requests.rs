@@ -3,6 +3,7 @@
 use crate::support::{admin, user, TestServer};
 use bytes::Bytes;
 use http::Request;
+use serde_json::{json, Value};
 
 const REQUESTS: usize = 10_000;
 /// More than the server and this test make of served names, far less than one row for each request.
@@ -55,6 +56,38 @@ async fn a_head_request_learns_the_length_alone() {
         let (same, headers, none) = server.send(admin(), request("HEAD")).await;
         assert_eq!((same, none.len()), (code, 0), "{path}");
         assert_eq!(headers["content-length"], body.len().to_string(), "{path}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn rights_in_a_namespace_reach_no_cluster_scoped_resource() {
+    let server = TestServer::start().await;
+    let binding = json!({
+        "metadata": {"name": "ann"}, "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "User", "name": "ann"}],
+    });
+    server.create("/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings", &binding).await;
+    let (get, body) = (
+        async |path: &str| server.json(user("ann", ""), "GET", path, &Value::Null).await,
+        json!({"metadata": {"name": "other"}}),
+    );
+    server.create("/api/v1/namespaces", &body).await;
+    assert_eq!(get("/api/v1/namespaces/default").await.0, 200);
+    let groups = get("/apis").await.1;
+    let versions = groups["groups"].as_array().unwrap().iter().flat_map(|group| group["versions"].as_array().unwrap());
+    let roots = versions.map(|version| format!("/apis/{}", version["groupVersion"].as_str().unwrap()));
+    for root in roots.chain(["/api/v1".to_owned()]) {
+        let list = get(&root).await.1;
+        let scoped = list["resources"].as_array().unwrap().iter().filter(|resource| resource["namespaced"] == false);
+        for resource in scoped.filter_map(|resource| resource["name"].as_str()).filter(|name| !name.contains('/')) {
+            for (method, name) in
+                [("GET", ""), ("POST", ""), ("GET", "/other"), ("PUT", "/other"), ("DELETE", "/other")]
+            {
+                let path = format!("{root}/namespaces/default/{resource}{name}");
+                assert_eq!(server.json(user("ann", ""), method, &path, &body).await.0, 404, "{method} {path}");
+            }
+        }
     }
     server.stop().await;
 }

@@ -31,10 +31,12 @@ use crate::{
     access::{revision_of, Deadline, StoreAccess},
     constants::{
         CHANGES_BYTES_MAX, FEED_CHECK_INTERVAL, FEED_CHECK_WAIT, FEED_RETRY_PAUSE_MAX, FEED_RETRY_PAUSE_MIN,
-        KMS_CHECK_INTERVAL, KMS_RETRY_PAUSE, ROOT, UNTRIMMED_BYTES_MAX, WATCH_DRAIN_TIMEOUT, WATCH_PIECES_MAX,
+        KMS_CHECK_INTERVAL, KMS_RETRY_PAUSE, PAST_LIST_BYTES_MAX, ROOT, UNTRIMMED_BYTES_MAX, WATCH_DRAIN_TIMEOUT,
+        WATCH_PIECES_MAX,
     },
     etcd::EtcdStorage,
-    Encryption, StorageConfig,
+    past::PastStorage,
+    Encryption, PastState, Storage, StorageConfig,
 };
 
 /// All watch caches, and the feed: the one watch of the store that keeps them up to date.
@@ -107,6 +109,12 @@ impl Cacher {
     pub fn direct(&self, mut config: StorageConfig) -> EtcdStorage {
         config.keys = self.encryption.keys(&config.resource);
         EtcdStorage::new(self.shared.access.clone(), config)
+    }
+
+    /// Read-only storage of a resource as it was.
+    pub fn past(&self, config: StorageConfig, state: Arc<dyn PastState>) -> Arc<dyn Storage> {
+        let (env, encryption) = (self.shared.access.env().clone(), self.encryption.clone());
+        Arc::new(PastStorage { env, config, encryption, state, list_bytes_max: PAST_LIST_BYTES_MAX })
     }
 
     /// Storage of a resource; begins to fill its cache. The versions of one resource share a cache.

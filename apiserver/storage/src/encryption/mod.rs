@@ -173,12 +173,25 @@ impl Encryption {
     /// # Errors
     /// If its key is not among those of its resource, or the value was changed.
     pub fn check_stored(&self, store_key: &[u8], value: &[u8]) -> Result<(), EnvelopeError> {
+        self.unseal(store_key, value).map(drop)
+    }
+
+    /// Reads an object as it was stored, without the defaults of newer fields. Call [`Encryption::fetch_key`] first.
+    ///
+    /// # Errors
+    /// As [`Encryption::check_stored`], and if the value is no object.
+    pub fn open(&self, store_key: &[u8], value: &[u8]) -> Result<Value, EnvelopeError> {
+        envelope::decode(self.unseal(store_key, value)?.as_deref().unwrap_or(value))
+    }
+
+    /// `None` if the value is not encrypted.
+    fn unseal(&self, store_key: &[u8], value: &[u8]) -> Result<Option<Vec<u8>>, EnvelopeError> {
         let store_key = String::from_utf8_lossy(store_key);
         let mut parts = store_key.strip_prefix(ROOT).unwrap_or_default().split('/');
-        let Some((group, resource)) = parts.next().zip(parts.next()) else { return Ok(()) };
+        let Some((group, resource)) = parts.next().zip(parts.next()) else { return Ok(None) };
         let group = if group == "core" { "" } else { group };
         let keys = self.keys(&GroupResource { group: group.into(), resource: resource.into() });
-        envelope::unseal(keys.as_deref(), &store_key, value).map(drop)
+        Ok(envelope::unseal(keys.as_deref(), &store_key, value)?.map(|(plain, _)| plain))
     }
 
     /// The text of a configuration that writes as `first` does, and reads all that either of them reads. That is `first`
