@@ -171,7 +171,7 @@ csi-images: deps-build deps-run
 ## List the most common targets
 help:
 	@$(HELP) short 'Local cluster: up demo down' 'Build: build release package deps site' \
-		'Develop: test unit lint fmt where audit' 'Longer checks: nightly sim chaos conformance e2e bench'
+		'Develop: test unit lint fmt where audit' 'Longer checks: nightly sim model chaos conformance e2e bench'
 
 ## List all targets with their options
 help-all:
@@ -199,7 +199,7 @@ $(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --ignore-scripts --no-audit --no-fund
 
 lint-web: $(WEB)/node_modules/.package-lock.json
-	cd $(WEB) && npm run --silent lint && node --test --test-reporter dot tests/changes.test.js
+	cd $(WEB) && npm run --silent lint && node --test --test-reporter dot tests/units.test.js
 
 lint-code: deps-build deny
 	cargo fmt --all --check
@@ -242,7 +242,7 @@ real-short: build-chaos
 
 ## Run the checks that take too long for `make test`
 nightly: build-chaos
-	@$(call with-summary,sim madsim differential bugs chaos e2e e2e-long)
+	@$(call with-summary,sim model madsim differential bugs chaos e2e e2e-long)
 
 ## Build a newer containerd than Debian's and test the agent with it (root, Go)
 containerd-2: deps
@@ -277,6 +277,14 @@ sim: build-sim
 sim-short: build-sim
 	$(SIM) --scenario lifecycle --seeds 1..3 --twice-first 1 --jobs 2
 	$(SIM) --seeds $(SEEDS_SHORT) --twice-first 3 --jobs 2 --seconds-max 200
+
+## Check the model exhaustively, and validate simulated runs against it
+## Options: SEEDS_MODEL=1..6
+model: build-sim
+	@$(ROCKS) && cargo test --workspace --test exhaustive -- --include-ignored --nocapture --test-threads 1
+	@$(ROCKS) && cargo test --workspace --test seeds the_model_refuses
+	$(SIM) --seeds $(or $(SEEDS_MODEL),1..6) --jobs 2
+	$(SIM) --scenario lifecycle --seed 1
 
 # Long runs use a separate build, which is optimized like a release but keeps the assertions and fault points.
 FUZZ := nice $(CARGO_TARGET_DIR)/fuzz/keelstone-sim
@@ -448,6 +456,11 @@ e2e-clients: deps build-chaos
 e2e-dashboard: deps $(WEB)/node_modules/.package-lock.json
 	@$(call programs,keelstone)
 	@$(WEB)/tests/run $(BIN)/keelstone $(DIR)/dashboard
+
+## Run docs/guides/undo.md, Helm, k9s and 100 random undos (root, Go, micromamba)
+e2e-undo: deps build-chaos
+	@chaos/e2e/undo/run $(BIN)/keelstone $(DIR)/undo
+	@$(ROCKS) && PROPTEST_CASES=100 cargo test --workspace --test undo generated
 
 ## Run docs/guides/monitoring.md and trigger each alert (root, Go, micromamba)
 ## Options: KUBE_PROMETHEUS=path (a clone of kube-prometheus)
@@ -669,6 +682,14 @@ bench-scheduler: deps
 bench-backup: deps
 	@$(if $(MEASURED),true,$(call release-programs,keelstone))
 	@export MEASURED=$(abspath $(or $(MEASURED),$(CARGO_TARGET_DIR)/release/keelstone)); $(call with-s3,s3::measure --nocapture)
+
+## Measure the history and an undo, and writes at the same time (root)
+## Options: OBJECTS=100000 REVISIONS=1000000 MEASURED=path
+bench-history: deps
+	@$(if $(MEASURED),true,$(call release-programs,keelstone))
+	@$(ROCKS) && kubectl="$$($(SCRIPTS)/program kubectl)" && PATH="$$(dirname "$$kubectl"):$$PATH" \
+		MEASURED=$(abspath $(or $(MEASURED),$(CARGO_TARGET_DIR)/release/keelstone)) cargo test --workspace --test members \
+		--config "target.'cfg(unix)'.runner='$(abspath $(SCRIPTS))/offline'" -- --ignored history:: --nocapture
 
 ## Compare the node components with kube-proxy, CoreDNS and kubelet (root, Go)
 ## Options: QUICK=1 (one minute)

@@ -2,7 +2,7 @@
 
 use clap::{Parser, Subcommand};
 
-use crate::{cluster, commands, envtest, import, machines, preflight, reset, status, version};
+use crate::{cluster, commands, envtest, history, import, machines, preflight, reset, status, version};
 
 /// A Kubernetes-compatible control plane with its own replicated store.
 #[derive(Parser)]
@@ -32,6 +32,17 @@ pub enum Command {
     /// The dashboard shows the control plane, the objects, their logs and their history. It has the permissions of your
     /// kubeconfig.
     Dashboard(status::dashboard::DashboardArguments),
+    /// Shows past changes, or the cluster as it was.
+    ///
+    /// Lists the versions of an object with their diffs, also after its deletion, or the changes in a namespace, newest
+    /// first. With --at, runs a client against a read-only view of the past. See docs/guides/undo.md.
+    History(history::list::HistoryArguments),
+    /// Puts objects or a namespace back as they were.
+    ///
+    /// Shows the plan as a diff, asks for confirmation, and writes through the API with your permissions.
+    ///
+    /// The exit code is 3 if something cannot be restored, such as a deleted volume's data, and 1 if a write fails.
+    Undo(history::undo::UndoArguments),
     /// Collects diagnostics in an archive.
     ///
     /// The archive contains the status, metrics and flags of all masters, and this machine's logs and settings. Secrets

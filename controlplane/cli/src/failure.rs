@@ -1,4 +1,7 @@
-use std::error::Error;
+use std::{
+    error::Error,
+    io::{self, Write},
+};
 
 use keelstone_lifecycle::pki::PkiError;
 
@@ -28,6 +31,19 @@ impl<E: Error + 'static> From<E> for Failure {
         } else {
             Self::Failed(text)
         }
+    }
+}
+
+/// Asks the user whether to go on.
+pub fn confirm() -> Result<(), Failure> {
+    print!("Type yes to continue: ");
+    io::stdout().flush()?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    println!();
+    match answer.trim() {
+        "yes" => Ok(()),
+        _ => Err(Failure::Usage("nothing was changed; pass --yes to skip the confirmation".into())),
     }
 }
 

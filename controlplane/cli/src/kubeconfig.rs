@@ -35,6 +35,7 @@ pub struct UserConfig {
     pub servers: Vec<String>,
     /// `None`: the machine's authorities.
     pub ca: Option<String>,
+    pub namespace: Option<String>,
     user: Entry,
 }
 
@@ -106,7 +107,7 @@ impl UserConfig {
                 servers.extend(server(&other).ok().filter(|server| is_same && !servers.contains(server)));
             }
         }
-        Ok(Self { servers, ca, user })
+        Ok(Self { servers, ca, namespace: context.text("namespace").map(str::to_owned), user })
     }
 
     /// Reads the user's files and runs the user's plug-in, which may ask questions on the terminal.

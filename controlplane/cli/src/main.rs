@@ -11,6 +11,7 @@ mod config;
 mod envtest;
 mod etcd;
 mod failure;
+mod history;
 mod host;
 mod import;
 mod kubeconfig;
@@ -77,10 +78,9 @@ fn dispatch() -> u8 {
     let ended = match command {
         Command::Up(arguments) => run(keelstone_local::up(arguments)),
         Command::Down(arguments) => keelstone_local::down(&arguments).map_err(Failure::from),
-        Command::Status(arguments) => match run(status::command::run(arguments)) {
-            Ok(code) => return code,
-            Err(failure) => Err(failure),
-        },
+        Command::Status(arguments) => return own_code(run(status::command::run(arguments)), &flags),
+        Command::History(arguments) => return own_code(run(history::list::run(arguments)), &flags),
+        Command::Undo(arguments) => return own_code(run(history::undo::run(arguments)), &flags),
         Command::Dashboard(arguments) => run(status::dashboard::run(arguments)),
         Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => keelstone_local::kill(&arguments).map_err(Failure::from),
@@ -126,6 +126,11 @@ fn begin_log() {
     let filter = tracing_subscriber::EnvFilter::try_from_env("KEELSTONE_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=off"));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+}
+
+/// For a command that chooses its exit code unless it fails.
+fn own_code(ended: Result<u8, Failure>, flags: &config::Flags) -> u8 {
+    ended.unwrap_or_else(|failure| exit_code(Err(failure), flags))
 }
 
 /// Prints a failure.

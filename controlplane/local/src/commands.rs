@@ -51,6 +51,10 @@ pub struct UpArguments {
     /// The workers that serve Ingresses from now on, as w1,w2. Without a value, no worker does [default: all].
     #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
     ingress_workers: Option<Vec<String>>,
+    /// Whether masters that start from now on keep a backup, for `keelstone history` and `undo` [default: true in a new
+    /// cluster].
+    #[arg(long, env = "KEELSTONE_UP_HISTORY", value_name = "BOOL")]
+    history: Option<bool>,
     /// Uses Kubernetes' default timings (a node is NotReady after 50 s, its pods are evicted 300 s later) instead of
     /// short ones.
     #[arg(long)]
@@ -134,6 +138,10 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
             return Err(Error::Usage(format!("--ingress-workers: the cluster has no worker {name}")));
         }
         spec.ingress_workers = Some(chosen);
+        spec.save(&dir)?;
+    }
+    if let Some(keeps_history) = arguments.history {
+        spec.keeps_history = keeps_history;
         spec.save(&dir)?;
     }
     private::directory(&dir.join("pki"))?;

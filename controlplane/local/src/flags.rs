@@ -40,6 +40,11 @@ impl Cluster {
                 all.extend(flags(&[("--service-cluster-ip-range", ipv6::SERVICE_RANGES.into())]));
             }
         }
+        if self.spec.keeps_history {
+            // Two daily full backups: one to two days.
+            let dir = self.path(&format!("{}/backup", master.name));
+            all.extend(flags(&[("--backup-dir", dir), ("--backup-keep", "2".into())]));
+        }
         if let Some(plan) = &self.perturbation {
             all.extend(flags(&[("--perturbation", plan.display().to_string())]));
         }

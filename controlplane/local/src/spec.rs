@@ -48,6 +48,9 @@ pub struct ClusterSpec {
     /// The agents' `--pod-max-pids`. A cluster of 0.2.0 or earlier keeps its pods without a limit.
     #[serde(default)]
     pub pod_max_pids: Option<String>,
+    /// Whether the masters have a backup. Those of a cluster of 0.2.0 or earlier have none.
+    #[serde(default)]
+    pub keeps_history: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -195,6 +198,7 @@ impl ClusterSpec {
             network: request.network.map(Network::numbered),
             ingress_workers: None,
             pod_max_pids: Some(POD_PIDS_DEFAULT.to_owned()),
+            keeps_history: true,
         })
     }
 

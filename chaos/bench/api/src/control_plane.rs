@@ -69,6 +69,8 @@ impl ControlPlane {
             "--default-timings",
         ]);
         up.args(["--workers", &workers.to_string(), "--runtime", if workers == 0 { "hollow" } else { "cri" }]);
+        // The peer has no backup either. Not as a flag, which an older baseline would refuse.
+        up.env("KEELSTONE_UP_HISTORY", "false");
         let said = io(format!("starting {}", program.display()), up.output())?;
         if !said.status.success() {
             return Err(Failure::Failed(format!("keelstone up: {}", String::from_utf8_lossy(&said.stderr))));

@@ -6,13 +6,14 @@ use crate::arguments::Arguments;
 
 /// The headings, each with its commands. A command that is in no group still has its help, its manual page and its
 /// section in the reference.
-pub const GROUPS: [(&str, &[&str]); 6] = [
+pub const GROUPS: [(&str, &[&str]); 7] = [
     ("Local cluster", &["up", "down"]),
     (
         "Real cluster",
         &["init", "join", "token", "remove", "certs", "restore", "preflight", "reset", "machines", "import", "kubeadm"],
     ),
     ("Observe", &["status", "dashboard", "support-bundle"]),
+    ("Go back", &["history", "undo"]),
     ("Test", &["kill", "fault", "test", "envtest"]),
     (
         "Components",

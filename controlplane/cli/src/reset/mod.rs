@@ -9,7 +9,6 @@ mod network;
 
 use std::{
     fs,
-    io::{self, Write},
     path::{Path, PathBuf},
 };
 
@@ -106,15 +105,7 @@ fn confirm(precious: &[(&str, PathBuf)]) -> Result<(), Failure> {
     for (what, folder) in precious {
         println!("This destroys {what} in {}.", folder.display());
     }
-    print!("Type yes to continue: ");
-    io::stdout().flush()?;
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    println!();
-    match answer.trim() {
-        "yes" => Ok(()),
-        _ => Err(Failure::Usage("nothing was changed; pass --yes to skip the confirmation".into())),
-    }
+    crate::failure::confirm()
 }
 
 fn stop_units() -> Result<(), Failure> {

@@ -4,5 +4,5 @@ pub mod bundle;
 pub mod command;
 pub mod dashboard;
 pub mod monitor;
-mod servers;
+pub mod servers;
 pub mod settings;

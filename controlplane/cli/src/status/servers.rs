@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response, StatusCode};
 use keelstone_apiserver::machine_authorities;
-use keelstone_client::{Body, TcpOptions, TcpTransport};
+use keelstone_client::{Body, TcpOptions, TcpTransport, Transport, TransportError};
 use keelstone_env::{ClientTls, Env};
 use keelstone_monitor::Server;
 use tokio::time::Instant;
@@ -54,6 +54,11 @@ impl Servers {
         Ok(Self { each: each.collect::<Result<_, _>>()?, any: user.server(user.config.servers.clone())? })
     }
 
+    /// That of the kubeconfig's context.
+    pub fn namespace(&self) -> Option<&str> {
+        self.any.user.config.namespace.as_deref()
+    }
+
     /// A master that the cluster itself has named.
     pub fn master(&self, address: &str) -> Result<UserServer, Failure> {
         self.any.user.server(vec![address.to_owned()])
@@ -66,9 +71,16 @@ impl Server for UserServer {
         self.transport.current_address()
     }
 
-    async fn answer(&self, mut request: Request<Bytes>) -> Result<Response<Body>, String> {
+    async fn answer(&self, request: Request<Bytes>) -> Result<Response<Body>, String> {
+        self.send(request).await.map_err(|error| error.to_string())
+    }
+}
+
+#[async_trait]
+impl Transport for UserServer {
+    async fn send(&self, mut request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
         request.headers_mut().extend(self.user.headers.read().unwrap_or_else(PoisonError::into_inner).1.clone());
-        let response = self.transport.answer(request).await?;
+        let response = self.transport.send(request).await?;
         if response.status() == StatusCode::UNAUTHORIZED {
             self.user.login_again().await;
         }

@@ -14,8 +14,10 @@ mod damage;
 #[path = "../common/etcdctl.rs"]
 mod etcdctl;
 mod hardening;
+mod history;
 mod identity;
 mod kms;
+mod load;
 mod masters;
 mod released;
 mod restarts;

@@ -3,7 +3,7 @@
 use std::{
     fs,
     process::{Command, Stdio},
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -17,12 +17,12 @@ use tokio::{runtime::Runtime, task::JoinSet};
 use super::{create, metric, put, server::S3Server, store, with_backup};
 use crate::{
     common::{Running, KEELSTONE},
+    load::{print_latencies, LATENCIES_HEAD},
     masters::Cluster,
 };
 
 const VALUE_BYTES: usize = 16 << 10;
 const FILLERS: usize = 16;
-const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 /// Time after a start in which nothing is measured, and then the quiet time.
 const PHASE: Duration = Duration::from_secs(20);
 const PHASE_TIME_MAX: Duration = Duration::from_secs(1800);
@@ -71,7 +71,7 @@ fn latency_of_writes() {
         "\nOne master with {} MiB, 200 writes of 1 KiB a second, SeaweedFS in this machine's memory.\n",
         bytes >> 20
     );
-    println!("| during | seconds | median, ms | p99, ms | maximum, ms |\n|---|---|---|---|---|");
+    println!("{LATENCIES_HEAD}");
     sleep((due - PHASE).saturating_duration_since(Instant::now()));
     measure(&runtime, &store, "no full backup", || sleep(due.saturating_duration_since(Instant::now())));
     measure(&runtime, &store, "a full backup", || until(|| !aged.exists()));
@@ -96,28 +96,13 @@ fn until_complete(cluster: &Cluster) {
     until(|| metric(cluster, 0, "s3_complete_unix_seconds") > now_s);
 }
 
-/// Prints a row about the writes during `phase`. Each counts from when it was due, however slow the earlier ones are.
 fn measure(runtime: &Runtime, store: &Arc<GrpcKv>, name: &str, phase: impl FnOnce()) {
-    let (latencies, begun) = (Arc::new(Mutex::new(Vec::new())), Instant::now());
-    let (store, noted) = (Arc::clone(store), Arc::clone(&latencies));
-    let load = runtime.spawn(async move {
-        let (mut ticks, mut writes) = (tokio::time::interval(WRITE_INTERVAL), JoinSet::new());
-        for number in 0_u64.. {
-            let (due, store, noted) = (ticks.tick().await, Arc::clone(&store), Arc::clone(&noted));
-            writes.spawn(async move {
-                put(&store, format!("load/{}", number % 100), 1 << 10).await;
-                noted.lock().unwrap().push(due.elapsed());
-            });
-            while let Some(written) = writes.try_join_next() {
-                written.unwrap();
-            }
+    let store = Arc::clone(store);
+    let write = move |number| {
+        let store = Arc::clone(&store);
+        async move {
+            put(&store, format!("load/{}", number % 100), 1 << 10).await;
         }
-    });
-    phase();
-    load.abort();
-    assert!(runtime.block_on(load).unwrap_err().is_cancelled(), "a write failed");
-    let mut latencies = latencies.lock().unwrap();
-    latencies.sort();
-    let at = |percent: usize| latencies[(latencies.len() - 1) * percent / 100].as_secs_f64() * 1000.0;
-    println!("| {name} | {} | {:.1} | {:.1} | {:.0} |", begun.elapsed().as_secs(), at(50), at(99), at(100));
+    };
+    print_latencies(runtime, name, write, phase);
 }

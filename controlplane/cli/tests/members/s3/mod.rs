@@ -5,9 +5,9 @@ mod server;
 
 use std::{fs, net::Shutdown, process::Command, time::Duration};
 
-use keelstone_env::{ClientTls, Env};
+use keelstone_env::Env;
 use keelstone_etcd_api::pb;
-use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
+use keelstone_store_client::{EtcdKv, GrpcKv};
 use nix::sys::signal::Signal;
 use server::{write_credentials, S3Server, ACCESS_KEY, SECRET, URL};
 use tempfile::TempDir;
@@ -16,6 +16,7 @@ use tokio::runtime::Runtime;
 
 use crate::{
     common::{eventually, fails, ok, run, Running, KEELSTONE, TIME_MAX},
+    load::store,
     masters::{replace_value, words, Cluster, CONFIG_MAPS},
 };
 
@@ -68,15 +69,6 @@ fn restore(data_dir: &str, flags: &[&str]) -> i64 {
     let said = ok(&[&["store", "restore", "--from", URL, "--data-dir", data_dir], flags].concat());
     assert!(!fs::exists(format!("{data_dir}.download")).unwrap());
     said.split("restored at revision ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap()
-}
-
-/// A client of the first master's store; needs a runtime.
-fn store(cluster: &Cluster) -> GrpcKv {
-    let read = |name: &str| fs::read_to_string(cluster.path("pki").join(name)).unwrap();
-    let identity = Some((read("store-client.crt"), read("store-client.key")));
-    let tls = Some(ClientTls { ca: read("store-ca.crt"), identity, alpn: vec!["h2".into()] });
-    let endpoints = vec![format!("127.0.0.1:{}", cluster.port(0, "store_client_port"))];
-    GrpcKv::new(&Env::os(), GrpcKvOptions { tls, ..GrpcKvOptions::new(endpoints) }).unwrap()
 }
 
 async fn put(store: &GrpcKv, key: String, bytes: usize) -> i64 {
