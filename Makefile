@@ -278,12 +278,14 @@ sim-short: build-sim
 	$(SIM) --scenario lifecycle --seeds 1..3 --twice-first 1 --jobs 2
 	$(SIM) --seeds $(SEEDS_SHORT) --twice-first 3 --jobs 2 --seconds-max 200
 
+SEEDS_MODEL ?= 1..6
+
 ## Check the model exhaustively, and validate simulated runs against it
 ## Options: SEEDS_MODEL=1..6
 model: build-sim
 	@$(ROCKS) && cargo test --workspace --test exhaustive -- --include-ignored --nocapture --test-threads 1
 	@$(ROCKS) && cargo test --workspace --test seeds the_model_refuses
-	$(SIM) --seeds $(or $(SEEDS_MODEL),1..6) --jobs 2
+	$(SIM) --seeds $(SEEDS_MODEL) --jobs 2
 	$(SIM) --scenario lifecycle --seed 1
 
 # Long runs use a separate build, which is optimized like a release but keeps the assertions and fault points.

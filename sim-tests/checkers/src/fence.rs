@@ -36,30 +36,33 @@ pub fn hash(value: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
+/// The writes that are in the log, each with its event.
+pub fn committed<'a>(writes: &'a [FencedWrite], log: &'a [Event]) -> Vec<(&'a FencedWrite, &'a Event)> {
+    // A value's first put: whoever writes an object again marks it.
+    let puts: BTreeMap<u64, &Event> = log.iter().rev().filter_map(|e| Some((hash(e.value.as_ref()?), e))).collect();
+    let event = |write: &FencedWrite| match write.trace {
+        Trace::Value(hash) => puts.get(&hash).copied(),
+        Trace::Revision(revision) => log.iter().find(|event| event.revision == revision),
+    };
+    writes.iter().filter_map(|write| Some((write, event(write)?))).collect()
+}
+
 /// Returns how many of the writes are in the log; `changes` are the log's.
 ///
 /// # Errors
 /// The first write that was committed while its Lease had another token.
 pub fn check(writes: &[FencedWrite], log: &[Event], changes: &[Change]) -> Result<usize, Violation> {
-    // A value's first put: whoever writes an object again marks it.
-    let puts: BTreeMap<u64, &Event> = log.iter().rev().filter_map(|e| Some((hash(e.value.as_ref()?), e))).collect();
     let leases: Vec<&Change> = changes.iter().filter(|change| change.resource == "leases").collect();
-    let mut found = 0;
-    for write in writes {
-        let event = match write.trace {
-            Trace::Value(hash) => puts.get(&hash).copied(),
-            Trace::Revision(revision) => log.iter().find(|event| event.revision == revision),
-        };
-        let Some(Event { revision, key, .. }) = event else { continue };
+    let committed = committed(writes, log);
+    for (write, Event { revision, key, .. }) in &committed {
         let before = &leases[..leases.partition_point(|change| change.revision < *revision)];
         let held = before.iter().rfind(|change| change.name == write.lease).and_then(|change| valid_token(change));
         if held != Some(&write.token) {
             let story = format!("{key} was written at revision {revision} by {write:?}, but the Lease had {held:?}");
             return Err(Violation::new(INVARIANT, story));
         }
-        found += 1;
     }
-    Ok(found)
+    Ok(committed.len())
 }
 
 /// The Lease's token, if it is of the term that the spec shows.

@@ -1,5 +1,5 @@
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -28,6 +28,7 @@ struct State {
     changes: Vec<Change>,
     writes: Vec<(Duration, Term)>,
     fenced_writes: Vec<FencedWrite>,
+    taken_early: BTreeSet<(String, String)>,
 }
 
 #[derive(Clone, Debug)]
@@ -42,6 +43,11 @@ struct Change {
 impl Leaders {
     pub fn fenced_writes(&self) -> Vec<FencedWrite> {
         self.state().fenced_writes.clone()
+    }
+
+    /// Each Lease and holder that a candidate has decided not to wait for.
+    pub fn taken_early(&self) -> BTreeSet<(String, String)> {
+        self.state().taken_early.clone()
     }
 
     /// Every write without a fence, with the time at which it was sent.
@@ -124,6 +130,10 @@ impl Leaders {
             "a leader writes" => {
                 let term = Term { lease, holder: identity, epoch: epoch.parse().unwrap_or(-1) };
                 return self.state().writes.push((at, term));
+            }
+            "the lease holder is gone: acquiring the lease before it expires" => {
+                self.state().taken_early.insert((lease, field("holder").trim_matches('"').to_owned()));
+                return;
             }
             _ => return,
         };

@@ -18,6 +18,7 @@ mod leaders;
 mod lifecycle;
 mod log;
 mod member;
+mod model;
 mod node_network;
 mod operator;
 mod options;

@@ -7,7 +7,7 @@ use tracing_subscriber::{filter::Targets, layer::SubscriberExt, Layer};
 
 use crate::{
     leaders::{self, Leaders},
-    lifecycle, operator,
+    lifecycle, model, operator,
     points::Points,
     scratch::Scratch,
     simulation::Shared,
@@ -46,9 +46,11 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let (knobs, informers_lag) = (&plan.knobs, plan.knobs.stale_caches > 0);
     let points = Points::new(plan.seed, knobs.points_percent, knobs.overtake_percent, informers_lag, shared.clone());
     let _points = points.install();
-    let _bug = plan.plant.and_then(Plant::bug).map(bug::plant);
-    let _lifecycle_bug = knobs.lifecycle.and_then(|lifecycle| lifecycle.bug).map(bug::LifecycleBug::plant);
-    let _timing_bug = knobs.timing_bug.map(bug::TimingBug::plant);
+    let bugs = [
+        plan.plant.and_then(Plant::bug).map(bug::plant),
+        knobs.lifecycle.and_then(|lifecycle| lifecycle.bug).map(bug::LifecycleBug::plant),
+        knobs.timing_bug.map(bug::TimingBug::plant),
+    ];
     let leaders = Leaders::default();
     let _tracing = match &trace {
         None => {
@@ -68,12 +70,16 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
         }
     };
     let mut report = Report::default();
-    let ended = match plan.scenario {
+    let (ended, events) = keelstone_raft::model::trace::record(|| match plan.scenario {
         _ if knobs.lifecycle.is_some() => lifecycle::run(&plan, &shared, &mut report),
         Scenario::Store => store::run(&plan, &shared, &mut report),
         Scenario::Operator => operator::run(&plan, &shared, &mut report),
         Scenario::Stack | Scenario::Mixed => stack::run(&plan, &shared, &leaders, &mut report),
-    };
+    });
+    // The model calls the product's functions, and must find them without the bug.
+    drop(bugs);
+    report.seen = shared.seen();
+    let ended = model::validate(ended, &events, shared.take_lease_steps(), &mut report);
     // The effort of a life cycle is its steps, which all have to end.
     let ended = if plan.is_case || knobs.lifecycle.is_some() {
         ended
@@ -82,7 +88,6 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     };
     let (points, sights) = points.counts();
     report.points = points;
-    report.seen = shared.seen();
     report.sights = sights;
     (report.hash, report.events) = hash.value();
     if let (Some(trace), Some(path)) = (trace, &trace_path) {

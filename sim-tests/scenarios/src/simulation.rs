@@ -69,6 +69,7 @@ struct State {
     away: BTreeSet<String>,
     hardware: Hardware,
     is_replacing: bool,
+    lease_steps: Option<Result<u64, Violation>>,
 }
 
 impl Shared {
@@ -91,6 +92,15 @@ impl Shared {
 
     pub fn violation(&self) -> Option<Violation> {
         self.state().violation.clone()
+    }
+
+    /// Keeps the model's verdict on the Leases, which counts after those of all other checkers.
+    pub fn set_lease_steps(&self, steps: Result<u64, Violation>) {
+        self.state().lease_steps = Some(steps);
+    }
+
+    pub fn take_lease_steps(&self) -> Result<u64, Violation> {
+        self.state().lease_steps.take().unwrap_or(Ok(0))
     }
 
     /// Counts something worth knowing.

@@ -91,6 +91,7 @@ fn holds_and_repeats(name: &str, lines: &str) {
         let output = case.run();
         assert!(output.status.success(), "{}", text(&output));
         let said = text(&output);
+        assert!(said.contains("model_steps="), "{said}");
         let hash = said.split("hash=").nth(1).and_then(|rest| rest.split_whitespace().next());
         hash.expect("a run prints its hash").to_owned()
     });
@@ -155,6 +156,25 @@ fn a_planted_skipped_watch_event_is_caught() {
         let said = text(&output);
         assert_eq!(output.status.code(), Some(1), "{said}");
         assert!(said.contains("violation: watch (5)"), "{said}");
+    }
+}
+
+/// The model needs no harm to a client, only a step that its rules forbid.
+#[test]
+fn the_model_refuses_the_traces_of_planted_bugs() {
+    let store = format!("{SHORT_STORE}\nseed 1");
+    let operator = format!("{SHORT_OPERATOR}\nknob as_masters 0\nfault 1500 +500 old_folder =14");
+    let one_link = "seed 3\nscenario store\noperations 10\nload_ms 500\nworkloads registers\nfaults none";
+    let one_link = format!("{one_link}\nknob cut_after 1\nknob quota_kib 0");
+    for (plant, lines, demand) in [
+        ("tikv-6340", &store, "a leader has confirmed this index"),
+        ("raft-dev-2015", &store, "a quorum has granted the vote"),
+        ("lone-witness", &one_link, "a quorum must find the leader's port closed"),
+        ("old-folder-votes", &operator, "a member that has lost part of its log or its vote asks the others"),
+    ] {
+        let output = Case::new(&format!("model-{plant}"), &format!("{lines}\nplant {plant}")).run();
+        let said = text(&output);
+        assert!(!output.status.success() && said.contains(&format!("the model demands that {demand}")), "{said}");
     }
 }
 

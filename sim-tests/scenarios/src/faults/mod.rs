@@ -57,7 +57,7 @@ use std::{
 pub use acts::draw as draw_with_acts;
 pub use disk::is_named as names_disk;
 pub use hardware::{set as set_hardware, start_spell};
-pub use kind::{Act, Clock, Fault, Kind, Network, Process, Step};
+pub use kind::{Act, Clock, Disk, Fault, Kind, Network, Process, Step};
 pub use quorum::Others;
 pub use schedule::{draw, lanes, Hosts};
 

@@ -185,6 +185,7 @@ impl Scenario {
         // So do these, and they hold of each beginning of the log.
         let log = self.log.events();
         let changes = objects::changes(&log);
+        self.shared.set_lease_steps(crate::model::check_leases(leaders, &log, &changes));
         // A revision is seen at the end of the step in which it was applied; what waited for it may write in the same.
         let lag = 2 * self.plan.knobs.tick();
         leadership::check_writes(&leaders.writes(), &changes, |revision| self.members.time_of(revision), lag)?;
