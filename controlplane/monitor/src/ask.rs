@@ -96,10 +96,12 @@ pub async fn best_view<S: Server>(servers: &[S]) -> Result<(ClusterStatus, &S), 
     best.ok_or_else(|| format!("no master reports the cluster's status: {}. {NO_ANSWER_ADVICE}", errors.join("; ")))
 }
 
-/// A silent server that a healthy view does not know may belong to a second cluster, and is worth waiting for.
+/// A silent server is worth waiting for if the view has no leader, since it may be with the majority; and if a healthy
+/// view does not know it, since it may belong to a second cluster.
 fn is_conclusive(view: &ClusterStatus, silent: &[&str]) -> bool {
     let reports = || view.masters.iter().filter_map(|master| master.report.as_ref());
-    view.health != Health::Healthy || silent.iter().all(|address| reports().any(|report| report.address == *address))
+    let is_known = |address: &&str| reports().any(|report| report.address == *address);
+    view.store_leader.is_some() && (view.health != Health::Healthy || silent.iter().all(is_known))
 }
 
 async fn view_of(server: &impl Server, deadline: Instant) -> Result<ClusterStatus, String> {
@@ -141,4 +143,40 @@ async fn read_body(mut body: Body) -> Result<Vec<u8>, String> {
         }
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use http_body_util::Full;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Gives a view after so many milliseconds.
+    struct Slow(u64, Value);
+
+    #[async_trait]
+    impl Server for Slow {
+        fn address(&self) -> &str {
+            self.1["observer"].as_str().unwrap()
+        }
+
+        async fn answer(&self, _: Request<Bytes>) -> Result<Response<Body>, String> {
+            tokio::time::sleep(Duration::from_millis(self.0)).await;
+            Ok(Response::new(Full::from(self.1.to_string()).map_err(Into::into).boxed_unsync()))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_master_that_is_cut_off_does_not_cut_short_the_time_of_the_majority() {
+        let observer = async |majority_ms| {
+            let minority = Slow(800, json!({"observer": "m1", "health": "Unavailable"}));
+            let majority = Slow(majority_ms, json!({"observer": "m2", "health": "Degraded", "storeLeader": "m2"}));
+            best_view(&[minority, majority]).await.unwrap().0.observer
+        };
+        let limit_ms = u64::try_from(VIEW_TIME_MAX.as_millis()).unwrap();
+        assert_eq!([observer(limit_ms - 1).await, observer(limit_ms + 1).await], ["m2", "m1"]);
+    }
 }
