@@ -7,7 +7,10 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files![
     "index.html",
     "style.css",
+    "address.js",
+    "ansi.js",
     "api.js",
+    "cells.js",
     "changes.js",
     "control-plane.js",
     "dom.js",
@@ -16,9 +19,16 @@ const FILES: &[(&str, &str)] = files![
     "list.js",
     "logs.js",
     "main.js",
+    "namespaces.js",
     "object.js",
+    "overview.js",
+    "pod.js",
     "status.js",
     "timeline.js",
+    "trouble.js",
+    "undo.js",
+    "usage.js",
+    "yaml.js",
 ];
 
 /// The media type and the content.

@@ -32,6 +32,16 @@ pub trait Cluster: Send + Sync + 'static {
     async fn status(&self) -> Result<Value, String>;
 
     async fn get(&self, path: &str, accept: &str) -> Result<Response<Body>, String>;
+
+    /// The namespace that the pages show first.
+    fn namespace(&self) -> Option<&str> {
+        None
+    }
+
+    /// The words that select this cluster in a `keelstone` command, for the commands that the pages suggest.
+    fn flags(&self) -> &[String] {
+        &[]
+    }
 }
 
 pub struct Dashboard {

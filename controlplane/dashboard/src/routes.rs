@@ -59,13 +59,17 @@ impl Routes {
         if Sha256::digest(header(SECRET_HEADER)) != Sha256::digest(&self.secret) {
             return Err((StatusCode::FORBIDDEN, "open the URL that `keelstone dashboard` has printed".into()));
         }
+        if head.uri.path() == "/context" {
+            let context = json!({"namespace": self.cluster.namespace(), "flags": self.cluster.flags()});
+            return Ok(whole(StatusCode::OK, TEXT, context.to_string().into()));
+        }
         let unanswered = |why| (StatusCode::BAD_GATEWAY, why);
         if head.uri.path() == "/status" {
             let status = self.cluster.status().await.map_err(unanswered)?;
             return Ok(whole(StatusCode::OK, TEXT, status.to_string().into()));
         }
         let path = head.uri.path_and_query().map(|path| path.as_str()).filter(|_| is_read(head.uri.path()));
-        let path = path.ok_or((StatusCode::NOT_FOUND, "the dashboard reads only objects and logs".to_owned()))?;
+        let path = path.ok_or((StatusCode::NOT_FOUND, "the dashboard reads only objects, logs and history".into()))?;
         let (answer, body) = self.cluster.get(path, header("accept")).await.map_err(unanswered)?.into_parts();
         Ok(response(answer.status, TEXT, body))
     }
@@ -77,13 +81,14 @@ fn is_loopback(host: &str) -> bool {
     ["127.0.0.1", "localhost", "[::1]"].contains(&name)
 }
 
-/// Discovery, lists, objects and logs. A GET of another subresource, such as `proxy` or `exec`, may change something.
+/// Discovery, lists, objects, logs and the history. A GET of another subresource, such as `proxy` or `exec`, may change
+/// something.
 fn is_read(path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').skip(1).collect();
     let is_plain = |part: &&str| !["", ".", ".."].contains(part) && !part.to_ascii_lowercase().contains("%2f");
     let rest = match &parts[..] {
         _ if !parts.iter().all(is_plain) => return false,
-        ["api" | "apis"] => return true,
+        ["api" | "apis" | "history"] | ["history", "changes"] => return true,
         ["api", _, rest @ ..] | ["apis", _, _, rest @ ..] => rest,
         _ => return false,
     };

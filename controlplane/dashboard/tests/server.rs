@@ -75,7 +75,7 @@ async fn nothing_reaches_the_cluster_without_the_secret_or_under_another_name() 
         ("site.example", secret),
         ("localhost.site.example:80", secret),
     ] {
-        for line in ["GET /status", "GET /api/v1/secrets"] {
+        for line in ["GET /status", "GET /context", "GET /history/changes", "GET /api/v1/secrets"] {
             assert!(dashboard.send(line, host, secret).await.starts_with("HTTP/1.0 403"), "{line} at {host}");
         }
     }
@@ -85,7 +85,7 @@ async fn nothing_reaches_the_cluster_without_the_secret_or_under_another_name() 
 }
 
 #[tokio::test]
-async fn only_objects_and_logs_are_read() {
+async fn only_objects_logs_and_the_history_are_read() {
     let dashboard = Running::start().await;
     for method in ["POST", "PUT", "PATCH", "DELETE", "OPTIONS"] {
         assert_eq!(dashboard.code(&format!("{method} /api/v1/namespaces/a")).await, "405");
@@ -97,6 +97,7 @@ async fn only_objects_and_logs_are_read() {
         "/api/v1/nodes/n%2Fproxy",
         "/api/v1/namespaces/../nodes/n",
         "/api/v1//nodes",
+        "/history/7/api/v1/nodes/n/proxy",
         "/debug/perturbation",
     ] {
         assert_eq!(dashboard.code(&format!("GET {path}")).await, "404", "{path}");
@@ -106,6 +107,8 @@ async fn only_objects_and_logs_are_read() {
         "/api/v1/pods?watch=1",
         "/apis/apps/v1/namespaces/a/deployments/d",
         "/api/v1/namespaces/a/pods/p/log",
+        "/history?namespace=a",
+        "/history/changes?since=1h",
     ];
     for path in reads {
         assert_eq!(dashboard.code(&format!("GET {path}")).await, "200", "{path}");

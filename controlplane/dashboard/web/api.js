@@ -3,13 +3,16 @@
 import { messageOf } from "./dom.js";
 
 /**
+ * @typedef {{apiVersion: string, kind: string, name: string, controller?: boolean}} Owner
  * @typedef {{name: string, namespace?: string, uid: string, resourceVersion: string, creationTimestamp?: string,
- *   managedFields?: import("./changes.js").Manager[]}} Metadata
+ *   deletionTimestamp?: string, finalizers?: string[], labels?: Record<string, string>, ownerReferences?: Owner[]}} Metadata
+ * @typedef {import("./object.js").ApiObject} ApiObject
  * @typedef {{name: string, priority: number}} Column
- * @typedef {{columnDefinitions?: Column[] | null, rows?: {cells: unknown[], object: {metadata: Metadata}}[] | null,
+ * @typedef {{columnDefinitions?: Column[] | null, rows?: {cells: unknown[], object: ApiObject}[] | null,
  *   metadata: {resourceVersion: string}}} Table
- * @typedef {{cells: unknown[], name: string, namespace: string, version: number, createdMs: number, receivedMs: number}} Row
- * @typedef {{columns: Column[], rows: Map<string, Row>, error: string, isLoaded: boolean}} Rows
+ * @typedef {{cells: Record<string, string>, name: string, namespace: string, version: number, createdMs: number,
+ *   deletionMs: number, receivedMs: number, object?: ApiObject}} Row It has its object only with the parameter `includeObject=Object`.
+ * @typedef {{columns: Column[], rows: Map<string, Row>, version: string, error: string, isLoaded: boolean}} Rows
  */
 
 const TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io";
@@ -52,6 +55,11 @@ export async function get(path, signal, accept = "application/json") {
   throw new ApiError(response.status, message ?? text);
 }
 
+/** @param {Parameters<typeof get>} request */
+export async function json(...request) {
+  return (await get(...request)).json();
+}
+
 /**
  * The text of an answer, as it arrives.
  * @param {Response} response
@@ -77,41 +85,52 @@ export function sleep(ms) {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
+/** @returns {Rows} */
+function noRows() {
+  return { columns: [], rows: new Map(), version: "", error: "", isLoaded: false };
+}
+
 /**
- * Lists the rows that `kubectl get` shows and follows them by a watch, through all failures, until `signal` ends it.
+ * The rows that `kubectl get` shows. They come from the cache, which needs no quorum.
+ * @param {string} path
+ * @param {Record<string, string>} selectors
+ * @param {AbortSignal} signal
+ */
+export async function list(path, selectors, signal) {
+  const state = { ...noRows(), isLoaded: true };
+  const query = new URLSearchParams({ ...selectors, resourceVersion: "0" });
+  take(state, await json(`${path}?${query}`, signal, TABLE), "ADDED");
+  return state;
+}
+
+/**
+ * Lists the rows and follows them by a watch, through all failures, until `signal` ends it.
  * @param {string} path
  * @param {Record<string, string>} selectors
  * @param {AbortSignal} signal
  * @param {(rows: Rows) => void} changed
  */
 export async function follow(path, selectors, signal, changed) {
-  /** @type {Rows} */
-  const state = { columns: [], rows: new Map(), error: "", isLoaded: false };
-  const ask = (/** @type {Record<string, string>} */ query) =>
-    get(`${path}?${new URLSearchParams({ ...selectors, ...query })}`, signal, TABLE);
-  let version = "";
+  let state = noRows();
   while (!signal.aborted) {
     try {
-      if (!version) {
-        // From the cache, which needs no quorum.
-        const table = /** @type {Table} */ (await (await ask({ resourceVersion: "0" })).json());
-        state.rows.clear();
-        version = take(state, table, "ADDED");
-        state.isLoaded = true;
+      if (!state.version) {
+        state = await list(path, selectors, signal);
         changed(state);
       }
-      const watch = await ask({ watch: "1", resourceVersion: version, allowWatchBookmarks: "true" });
+      const query = { ...selectors, watch: "1", resourceVersion: state.version, allowWatchBookmarks: "true" };
+      const watch = await get(`${path}?${new URLSearchParams(query)}`, signal, TABLE);
       state.error = "";
       changed(state);
       for await (const line of lines(watch)) {
         const event = /** @type {{type: string, object: Table & {code: number, message: string}}} */ (JSON.parse(line));
         if (event.type === "ERROR") throw new ApiError(event.object.code, event.object.message);
-        version = take(state, event.object, event.type);
+        take(state, event.object, event.type);
         changed(state);
       }
     } catch (error) {
       const isTooOld = error instanceof ApiError && error.code === 410;
-      if (isTooOld) version = "";
+      if (isTooOld) state.version = "";
       else state.error = messageOf(error);
       if (!signal.aborted) changed(state);
     }
@@ -120,26 +139,27 @@ export async function follow(path, selectors, signal, changed) {
 }
 
 /**
- * Returns the table's resourceVersion.
  * @param {Rows} state
  * @param {Table} table
  * @param {string} type
  */
 function take(state, table, type) {
-  if (type === "BOOKMARK") return table.metadata.resourceVersion;
+  state.version = table.metadata.resourceVersion;
+  if (type === "BOOKMARK") return;
   if (table.columnDefinitions?.length) state.columns = table.columnDefinitions;
   for (const { cells, object } of table.rows ?? []) {
-    const { name, namespace = "", resourceVersion, creationTimestamp = "" } = object.metadata;
+    const { name, namespace = "", resourceVersion, creationTimestamp = "", deletionTimestamp = "" } = object.metadata;
     const row = {
-      cells,
+      cells: Object.fromEntries(state.columns.map((column, at) => [column.name, String(cells[at] ?? "")])),
       name,
       namespace,
       version: Number(resourceVersion),
       createdMs: Date.parse(creationTimestamp),
+      deletionMs: Date.parse(deletionTimestamp),
       receivedMs: Date.now(),
+      object: object.kind === "PartialObjectMetadata" ? undefined : object,
     };
     if (type === "DELETED") state.rows.delete(`${namespace} ${name}`);
     else state.rows.set(`${namespace} ${name}`, row);
   }
-  return table.metadata.resourceVersion;
 }

@@ -1,59 +1,52 @@
-// Which fields differ between two versions of an object, and which field manager has changed each. Pure.
+// Which fields differ between two versions of an object. Pure.
 
-/**
- * @typedef {{manager: string, time?: string, operation: string, subresource?: string, fieldsV1?: Fields}} Manager
- * @typedef {{[key: string]: Fields}} Fields
- * @typedef {{metadata: {managedFields?: Manager[]}}} Version
- * @typedef {{field: string, item?: Record<string, unknown>}} Step A field's name, or the name of an item of a list.
- * @typedef {{path: string, before: unknown, after: unknown, managers: Manager[]}} Change
- */
+/** @typedef {{path: string, before: unknown, after: unknown}} Difference */
 
 /** Deeper values are compared as a whole. */
 const DEPTH_MAX = 32;
-/** These change with every write, or with every other. */
-const BOOKKEEPING = ["metadata.managedFields", "metadata.resourceVersion", "metadata.generation"];
+const VALUE_CHARS_MAX = 400;
+/** A value that is cut starts this far before its first difference. */
+const CONTEXT_CHARS = 40;
+/** These say nothing new, or change with every write. */
+const BOOKKEEPING = /^\.(kind|apiVersion|metadata\.(name|namespace|managedFields|resourceVersion|generation))$/;
 /** The fields by which the items of most lists are told apart. */
 const ITEM_KEYS = ["name", "type", "uid", "ip", "port"];
 
 /**
- * @param {Version} before
- * @param {Version} after
- * @returns {Change[]}
+ * Null stands for no object.
+ * @param {object | null} before
+ * @param {object | null} after
+ * @param {boolean} hasStatus
+ * @returns {Difference[]}
  */
-export function changesBetween(before, after) {
-  const [old, all] = [before.metadata.managedFields ?? [], after.metadata.managedFields ?? []];
-  const writers = all.filter((manager) => !old.some((other) => isSame(manager, other)));
-  const changes = [...differences(before, after, [])].map(({ steps, ...values }) => {
-    // A write that repeats its manager's last one within a second leaves no trace in managedFields; a removed field has no owner.
-    const owners = all.filter((manager) => owns(manager.fieldsV1, steps));
-    const managers =
-      [owners.filter((owner) => writers.includes(owner)), owners, writers].find((found) => found.length) ?? [];
-    return {
-      path: steps
-        .map(({ field, item }) => (item ? `[${field}]` : `.${field}`))
-        .join("")
-        .slice(1),
-      ...values,
-      managers,
-    };
-  });
-  return changes.filter(({ path }) => !BOOKKEEPING.some((field) => path.startsWith(field)));
+export function changesBetween(before, after, hasStatus) {
+  /** @type {(before: unknown, after: unknown, path: string, depth: number) => Difference[]} */
+  const compare = (before, after, path, depth) => {
+    if (BOOKKEEPING.test(path) || (path === ".status" && !hasStatus)) return [];
+    if (JSON.stringify(before) === JSON.stringify(after)) return [];
+    const [old, all] = [children(before), children(after)];
+    if (!old || !all || old.size + all.size === 0 || depth === DEPTH_MAX)
+      return [{ path: path.slice(1), before, after }];
+    const step = (/** @type {string} */ key) => (Array.isArray(after ?? before) ? `[${key}]` : `.${key}`);
+    const keys = [...new Set([...old.keys(), ...all.keys()])];
+    return keys.flatMap((key) => compare(old.get(key), all.get(key), path + step(key), depth + 1));
+  };
+  return compare(before ?? undefined, after ?? undefined, "", 0);
 }
 
 /**
- * @param {unknown} before
- * @param {unknown} after
- * @param {Step[]} steps
- * @returns {Generator<{steps: Step[], before: unknown, after: unknown}>}
+ * The two values as texts of a bounded length that still show where they differ.
+ * @param {Difference} difference
  */
-function* differences(before, after, steps) {
-  if (isSame(before, after)) return;
-  const [old, all] = [children(before), children(after)];
-  if (!old || !all || steps.length === DEPTH_MAX) return yield { steps, before, after };
-  for (const field of new Set([...old.keys(), ...all.keys()])) {
-    const item = /** @type {Record<string, unknown>} */ (all.get(field) ?? old.get(field));
-    yield* differences(old.get(field), all.get(field), [...steps, Array.isArray(after) ? { field, item } : { field }]);
-  }
+export function excerpts({ before, after }) {
+  const [old = "", now = ""] = [before, after].map((value) =>
+    typeof value === "string" && value.includes("\n") ? value : JSON.stringify(value),
+  );
+  let same = 0;
+  while (same < old.length && old[same] === now[same]) same++;
+  const start = Math.max(old.length, now.length) > VALUE_CHARS_MAX ? Math.max(0, same - CONTEXT_CHARS) : 0;
+  const end = start + VALUE_CHARS_MAX;
+  return [old, now].map((text) => `${start ? "… " : ""}${text.slice(start, end)}${text.length > end ? " …" : ""}`);
 }
 
 /**
@@ -61,7 +54,7 @@ function* differences(before, after, steps) {
  * @param {unknown} value
  * @returns {Map<string, unknown> | undefined}
  */
-function children(value) {
+function children(value = {}) {
   if (typeof value !== "object" || value === null) return undefined;
   if (!Array.isArray(value)) return new Map(Object.entries(value));
   const items = /** @type {(Record<string, unknown> | null)[]} */ (value);
@@ -69,29 +62,4 @@ function children(value) {
     (key) => new Map(items.filter((item) => item?.[key] !== undefined).map((item) => [String(item?.[key]), item])),
   );
   return byKey.find((named) => named.size === items.length);
-}
-
-/**
- * @param {Fields | undefined} fields
- * @param {Step[]} steps
- * @returns {boolean}
- */
-function owns(fields, [step, ...rest]) {
-  if (!fields || !step) return Boolean(fields);
-  const { field, item } = step;
-  const isItem = (/** @type {string} */ key) =>
-    key.startsWith("k:") &&
-    Object.entries(/** @type {object} */ (JSON.parse(key.slice(2)))).every(([name, value]) => item?.[name] === value);
-  const key = item ? Object.keys(fields).find(isItem) : `f:${field}`;
-  const below = key === undefined ? undefined : fields[key];
-  // A field without parts is owned as a whole.
-  return below !== undefined && (Object.keys(below).length === 0 || owns(below, rest));
-}
-
-/**
- * @param {unknown} a
- * @param {unknown} b
- */
-function isSame(a, b) {
-  return JSON.stringify(a) === JSON.stringify(b);
 }

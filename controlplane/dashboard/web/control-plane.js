@@ -1,6 +1,6 @@
-// The first page: the masters as they are now, what is wrong, and the time line.
+// For the first page: the masters as they are now, what is wrong, and the time line.
 
-import { bytes, failure, h, period, update } from "./dom.js";
+import { bytes, h, period, update } from "./dom.js";
 import { POLL_MS, lastKnown, latencyMs, onSample, samples } from "./status.js";
 import { happenings, timeline } from "./timeline.js";
 
@@ -26,20 +26,19 @@ export function showControlPlane(main, signal) {
     learner: "learner",
     down: "down",
     outage: "no writes",
+    unknown: "unknown",
   });
-  const legend = keys.flatMap(([kind, title]) => [
-    h("span", { class: `key ${kind}` }),
-    h("span", { class: "faint" }, title),
-  ]);
+  const legend = keys.map(([kind, title]) => h("span", { class: "faint" }, h("span", { class: `key ${kind}` }), title));
   const heading = h("div", { class: "bar" }, h("h2", {}, "Roles and write latency"), ...legend);
   const card = h("section", { class: "card stack" }, heading, picture, list);
   main.append(h("div", { class: "bar" }, h("h1", {}, "Control plane"), summary), problems, masters, card);
-  onSample(({ error }) => {
+  onSample(({ error, isForbidden }) => {
     const status = lastKnown()?.status;
-    update(
-      problems,
-      error ? [failure(error)] : status ? status.problems.map((problem) => advice(problem, status)) : [],
-    );
+    const unknown = isForbidden
+      ? h("p", { class: "faint" }, "Its status is shown to users with the ClusterRole system:monitoring.")
+      : error && h("p", { class: "note faint" }, `The status is unknown: ${error}`);
+    update(problems, unknown || !status ? [unknown] : status.problems.map((problem) => advice(problem, status)));
+    for (const element of [summary, masters]) element.classList.toggle("stale", Boolean(error));
     card.hidden = !status;
     if (!status) return;
     summary.textContent = describe(status);

@@ -1,13 +1,19 @@
 // Chooses the page by the address, and keeps the frame around it current.
 
-import { takeSecret } from "./api.js";
+import { chosenNamespace, defaults, href, parameter } from "./address.js";
+import { json, takeSecret } from "./api.js";
 import { showControlPlane } from "./control-plane.js";
-import { clock, h, href } from "./dom.js";
-import { USUAL, showKinds } from "./kinds.js";
+import { clock, h, update } from "./dom.js";
+import { showHistory } from "./history.js";
+import { USUAL, discover, isNamespaced, showKinds, titleOf } from "./kinds.js";
 import { showList } from "./list.js";
+import { namespaceChoice, readNamespaces } from "./namespaces.js";
 import { showObject } from "./object.js";
 import { lastKnown, onSample, pollForever, samples } from "./status.js";
+import { showTrouble } from "./trouble.js";
 
+/** The first page does not wait longer for the kinds and namespaces: it matters most when the cluster does not answer. */
+const START_MS_MAX = 2000;
 /** @type {Record<string, string>} */
 const TONES = { Healthy: "good", Degraded: "warn", Unavailable: "bad" };
 let page = new AbortController();
@@ -23,40 +29,75 @@ function show() {
   if (document.hidden) return;
   page = new AbortController();
   takeSecret();
-  const parameters = new URLSearchParams(location.hash.slice(1));
-  const [kind = "", namespace = "", name = "", tab = ""] = ["kind", "namespace", "name", "tab"].map(
-    (key) => parameters.get(key) ?? "",
-  );
+  const [kind = "", name = "", tab = ""] = ["kind", "name", "tab"].map(parameter);
+  const namespace = isNamespaced(kind) ? chosenNamespace() : "";
   // A new element, so that a late answer for the last page is not seen.
-  const main = h("main", { tabindex: -1 });
+  const [main, { signal }] = [h("main", { tabindex: -1 }), page];
   find("main").replaceWith(main);
-  const pages = [["", "Control plane"], ...USUAL, ["all", "All kinds"]];
+  showFrame(kind, name, signal);
+  if (name) {
+    void showObject(main, { kind, namespace: parameter("namespace"), name }, tab || "Overview", signal);
+  } else if (kind === "history" || tab === "History") {
+    const of = kind === "history" ? "" : kind;
+    main.append(h("h1", {}, `History${of && ` of ${titleOf(of)}`}${namespace && ` in ${namespace}`}`));
+    showHistory(main, { kind: of, namespace, name }, signal);
+  } else if (kind === "all") {
+    void showKinds(main, signal);
+  } else if (kind) {
+    showList(main, kind, namespace, signal);
+  } else {
+    showTrouble(main, namespace, signal);
+    showControlPlane(main, signal);
+  }
+}
+
+/**
+ * @param {string} kind
+ * @param {string} name
+ * @param {AbortSignal} signal
+ */
+function showFrame(kind, name, signal) {
+  const pages = new Map([["", "Cluster"], ["history", "History"], ...USUAL, ["all", "All kinds"]]);
+  const current = pages.has(kind) ? kind : "all";
   find("nav").replaceChildren(
-    ...pages.map(([id = "", title]) =>
-      h("a", { href: href({ kind: id }), "aria-current": id === kind && "page" }, title),
+    ...[...pages].map(([id, title]) =>
+      h("a", { href: href({ kind: id }), "aria-current": id === current && "page" }, title),
     ),
   );
-  document.title = `${name || (pages.find(([id]) => id === kind)?.[1] ?? kind)} · Keelstone`;
-  if (!kind) showControlPlane(main, page.signal);
-  else if (kind === "all") void showKinds(main, page.signal);
-  else if (!name) showList(main, kind, namespace, page.signal);
-  else void showObject(main, { kind, namespace, name }, tab || "Overview", page.signal);
+  revealCurrent();
+  for (const link of document.querySelectorAll("header a")) link.setAttribute("href", href({}));
+  document.title = `${name || (pages.get(kind) ?? kind)} · Keelstone`;
+  find("#namespace").replaceChildren(namespaceChoice());
+  void readNamespaces(signal).then(() => update(find("#namespace"), [namespaceChoice()]));
+}
+
+/** In a narrow window, the navigation scrolls sideways. */
+function revealCurrent() {
+  document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
 }
 
 /** @param {import("./status.js").Sample} sample */
-function showHealth({ status }) {
+function showHealth({ status, isForbidden = false }) {
   const [pill, stale] = [find("#health"), find("#stale")];
-  const health = status?.health ?? "Status unknown";
-  if (pill.textContent !== health) [pill.textContent, pill.className] = [health, `pill ${TONES[health] ?? "faint"}`];
-  // A user who may not read the status has never had one.
-  stale.hidden = !lastKnown() || (status?.spareFailures ?? -1) >= 0;
+  const health = `Control plane ${status?.health.toLowerCase() ?? "unknown"}`;
+  if (pill.textContent !== health)
+    [pill.textContent, pill.className] = [health, `pill ${TONES[status?.health ?? ""] ?? "faint"}`];
+  pill.hidden = isForbidden;
+  stale.hidden = isForbidden || !lastKnown() || (status?.spareFailures ?? -1) >= 0;
   if (stale.hidden) return;
   const lastGood = samples.findLast((sample) => sample.status?.storeLeader);
   const since = lastGood ? ` since ${clock(lastGood.unixMs)}` : "";
   const text = status
     ? `No quorum${since}. The masters are shown live; nodes, pods and all other objects are stale: they are as last stored.`
-    : `No answer since ${clock(lastKnown()?.unixMs ?? 0)}. All that is shown is stale.`;
-  if (stale.textContent !== text) stale.textContent = text;
+    : `No status since ${clock(lastKnown()?.unixMs ?? 0)}. What is shown may be stale.`;
+  if (stale.textContent !== text) [stale.textContent, stale.className] = [text, `note ${status ? "bad" : "faint"}`];
+}
+
+/** Reads what the pages need to know about the user and the cluster. Without it, they show their own errors. */
+async function prepare() {
+  const { signal } = new AbortController();
+  defaults.namespace = (await json("/context", signal)).namespace ?? "";
+  await Promise.all([discover(signal), readNamespaces(signal)]);
 }
 
 function switchTheme() {
@@ -73,12 +114,16 @@ document.addEventListener("keydown", (event) => {
   document.getElementById("filter")?.focus();
   event.preventDefault();
 });
+takeSecret();
+onSample(showHealth);
+void pollForever();
 document.addEventListener("visibilitychange", show);
+window.addEventListener("resize", revealCurrent);
 window.addEventListener("hashchange", () => {
   show();
   find("main").focus();
 });
-takeSecret();
+const early = setTimeout(show, START_MS_MAX);
+await prepare().catch(() => {});
+clearTimeout(early);
 show();
-onSample(showHealth);
-void pollForever();

@@ -1,26 +1,32 @@
-// The page of one object: its pods and events, its YAML, its history, and a pod's logs.
+// The page of one object, with its tabs. An object that has been deleted still has its history.
 
-import { follow, get } from "./api.js";
-import { failure, h, href } from "./dom.js";
+import { href } from "./address.js";
+import { ApiError, json } from "./api.js";
+import { failure, h } from "./dom.js";
 import { showHistory } from "./history.js";
-import { EVENTS, NODES, PODS, USUAL, pathOf } from "./kinds.js";
-import { liveTable } from "./list.js";
+import { PODS, pathOf, titleOf } from "./kinds.js";
 import { showLogs } from "./logs.js";
+import { showOverview } from "./overview.js";
+import { showYaml } from "./yaml.js";
 
 /**
  * @typedef {{kind: string, namespace: string, name: string}} Target
- * @typedef {{matchLabels?: Record<string, string>, matchExpressions?: {key: string, operator: string, values?: string[]}[]}} Selector
- * @typedef {{kind: string, metadata: import("./api.js").Metadata,
- *   spec?: {selector?: Selector, containers?: {name: string}[], initContainers?: {name: string}[]}}} ApiObject
+ * @typedef {{type: string, status: string, reason?: string, message?: string, lastTransitionTime?: string}} Condition
+ * @typedef {import("./pod.js").Container[]} Containers
+ * @typedef {import("./pod.js").ContainerStatus[]} Statuses
+ * @typedef {{apiVersion: string, kind: string, metadata: import("./api.js").Metadata,
+ *   spec?: {selector?: import("./overview.js").Selector, containers?: Containers, initContainers?: Containers,
+ *     nodeName?: string, schedulerName?: string},
+ *   status?: {phase?: string, reason?: string, message?: string, conditions?: Condition[],
+ *     containerStatuses?: Statuses, initContainerStatuses?: Statuses}}} ApiObject
  * @typedef {(main: HTMLElement, target: Target, object: ApiObject, signal: AbortSignal) => void} Tab
  */
 
-/** @type {Map<string, Tab>} */
+/** @type {Map<string, Tab>} The tabs that show today's object. */
 const TABS = new Map([
   ["Overview", showOverview],
   ["Logs", showLogs],
   ["YAML", showYaml],
-  ["History", showHistory],
 ]);
 
 /**
@@ -31,86 +37,22 @@ const TABS = new Map([
  */
 export async function showObject(main, target, tab, signal) {
   const { kind, namespace, name } = target;
-  const titles = [...TABS.keys()].filter((title) => title !== "Logs" || kind === PODS);
+  const titles = [...TABS.keys(), "History"].filter((title) => title !== "Logs" || kind === PODS);
   const links = titles.map((title) =>
     h("a", { href: href({ ...target, tab: title }), "aria-current": title === tab && "page" }, title),
   );
   const all = h(
     "a",
-    { href: href({ kind, namespace }) },
-    [USUAL.get(kind) ?? kind, namespace].filter(Boolean).join(" in "),
+    { href: href(namespace ? { kind, in: namespace } : { kind }) },
+    [titleOf(kind), namespace].filter(Boolean).join(" in "),
   );
   main.append(h("div", { class: "bar" }, h("h1", {}, all, " / ", name), h("div", { class: "tabs" }, ...links)));
+  if (tab === "History") return showHistory(main, target, signal);
   try {
-    const response = await get(`${pathOf(kind, namespace, name)}?resourceVersion=0`, signal);
-    TABS.get(tab)?.(main, target, /** @type {ApiObject} */ (await response.json()), signal);
+    TABS.get(tab)?.(main, target, await json(`${pathOf(kind, namespace, name)}?resourceVersion=0`, signal), signal);
   } catch (error) {
-    main.append(failure(error));
+    if (!(error instanceof ApiError && error.code === 404)) return main.append(failure(error));
+    main.append(h("p", { class: "note warn" }, "The object does not exist. This is its history."));
+    showHistory(main, target, signal);
   }
-}
-
-/** @type {Tab} */
-function showOverview(main, { kind, namespace, name }, object, signal) {
-  const [own] = liveTable({ kind, namespace, selectors: { fieldSelector: `metadata.name=${name}` } }, signal);
-  own?.classList.remove("fill");
-  main.append(h("div", {}, own));
-  const labelSelector = selectorText(kind, object.spec?.selector);
-  if (kind === NODES || labelSelector) {
-    const selectors = { labelSelector, fieldSelector: kind === NODES ? `spec.nodeName=${name}` : "" };
-    main.append(h("h2", {}, "Pods"), ...liveTable({ kind: PODS, namespace, selectors }, signal));
-  }
-  const fieldSelector = `involvedObject.kind=${object.kind},involvedObject.name=${name}`;
-  main.append(h("h2", {}, "Events"), ...liveTable({ kind: EVENTS, namespace, selectors: { fieldSelector } }, signal));
-}
-
-/**
- * The selector of a workload's pods; empty if it has none.
- * @param {string} kind
- * @param {Selector | undefined} selector
- */
-function selectorText(kind, selector) {
-  const isPlain = ["v1/services", "v1/replicationcontrollers"].includes(kind);
-  if (!isPlain && !/^(apps|batch|policy)\//.test(kind)) return "";
-  const labels = Object.entries((isPlain ? selector : selector?.matchLabels) ?? {}).map(
-    ([key, value]) => `${key}=${String(value)}`,
-  );
-  const expressions = (isPlain ? [] : (selector?.matchExpressions ?? [])).map(({ key, operator, values }) =>
-    values?.length
-      ? `${key} ${operator.toLowerCase()} (${values.join(",")})`
-      : `${operator === "Exists" ? "" : "!"}${key}`,
-  );
-  return [...labels, ...expressions].join(",");
-}
-
-/** @type {Tab} */
-function showYaml(main, { kind, namespace, name }, _, signal) {
-  const [text, state, managed] = [h("pre"), h("p", { class: "bad" }), h("input", { type: "checkbox" })];
-  main.append(
-    h("label", {}, managed, " Show managedFields"),
-    h("div", { class: "card fill", tabindex: 0 }, text),
-    state,
-  );
-  let [yaml, wanted] = ["", 0];
-  const draw = () =>
-    (text.textContent = managed.checked ? yaml : yaml.replace(/^ {2}managedFields:\n( {2}[ -].*\n)*/m, ""));
-  managed.addEventListener("change", draw);
-  /** @param {number} version */
-  async function load(version) {
-    const response = await get(
-      `${pathOf(kind, namespace, name)}?resourceVersion=${version}`,
-      signal,
-      "application/yaml",
-    );
-    const loaded = await response.text();
-    // An older answer may come last.
-    if (version === wanted) yaml = loaded;
-    draw();
-  }
-  void follow(pathOf(kind, namespace), { fieldSelector: `metadata.name=${name}` }, signal, ({ rows, error }) => {
-    const [row] = rows.values();
-    state.textContent = error ? `Not current: ${error}` : row ? "" : "The object has been deleted.";
-    if (!row || row.version === wanted) return;
-    wanted = row.version;
-    load(wanted).catch((/** @type {unknown} */ failed) => state.replaceChildren(failure(failed)));
-  });
 }

@@ -1,6 +1,6 @@
 // Polls the cluster's status for as long as the dashboard is open, and remembers the last minutes for the time line.
 
-import { get, sleep } from "./api.js";
+import { json, sleep } from "./api.js";
 import { messageOf } from "./dom.js";
 
 /**
@@ -10,11 +10,12 @@ import { messageOf } from "./dom.js";
  * @typedef {{name: string, role: string, term: number, lag: number, report: Report | null}} Master
  * @typedef {{observer: string, health: string, spareFailures: number, storeLeader: string | null, schedulerLeader: string | null,
  *   controllersLeader: string | null, masters: Master[], problems: {reason: string, message: string, advice: string}[]}} Status
- * @typedef {{unixMs: number, status?: Status, error?: string, latencyMs?: number}} Sample
+ * @typedef {{unixMs: number, status?: Status, error?: string, isForbidden?: boolean, latencyMs?: number}} Sample
  *   `latencyMs` is the mean of the writes that have ended since the sample before.
  */
 
 export const POLL_MS = 400;
+const FORBIDDEN_POLL_MS = 60_000;
 const TIME_OUT_MS = 3000;
 const SAMPLES_MAX = 1000;
 
@@ -41,18 +42,20 @@ export function lastKnown() {
 export async function pollForever() {
   for (;;) {
     try {
-      const status = /** @type {Status} */ (await (await get("/status", AbortSignal.timeout(TIME_OUT_MS))).json());
+      const status = /** @type {Status} */ (await json("/status", AbortSignal.timeout(TIME_OUT_MS)));
       samples.push({
         unixMs: Date.now(),
         status,
         latencyMs: latencyMs(lastKnown()?.status?.masters ?? [], status.masters),
       });
     } catch (error) {
-      samples.push({ unixMs: Date.now(), error: messageOf(error) });
+      // Only a refusal names the ClusterRole that is missing.
+      const isForbidden = messageOf(error).includes("system:monitoring");
+      samples.push({ unixMs: Date.now(), error: messageOf(error), isForbidden });
     }
     if (samples.length > SAMPLES_MAX) samples.shift();
     polls.dispatchEvent(new Event("sample"));
-    await sleep(POLL_MS);
+    await sleep(samples.at(-1)?.isForbidden ? FORBIDDEN_POLL_MS : POLL_MS);
   }
 }
 

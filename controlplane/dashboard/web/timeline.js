@@ -7,6 +7,8 @@ import { samples } from "./status.js";
 
 const WINDOW_MS = 60_000;
 const TICK_MS = 10_000;
+/** A narrower picture has room for every other tick. */
+const NARROW_PX = 500;
 /** A longer gap between samples is left blank: a browser slows the polls of a hidden tab. */
 const GAP_MS_MAX = 3500;
 const [LEFT_PX, LANE_PX, CHART_PX, AXIS_PX] = [70, 26, 84, 22];
@@ -55,13 +57,15 @@ export function timeline(width) {
       svg("text", { x: 0, y: y(ms) + 4 }, `${ms} ms`),
     );
   }
-  for (const span of spans(shown, ({ status }) => (status?.storeLeader ? undefined : "outage"), now))
-    picture.append(bar(span, span.value, top, CHART_PX));
+  // A poll that has failed says nothing about the cluster: the browser may have been busy.
+  const writes = (/** @type {Sample} */ { status }) =>
+    !status ? "unknown" : status.storeLeader ? undefined : "outage";
+  for (const span of spans(shown, writes, now)) picture.append(bar(span, span.value, top, CHART_PX));
   const points = shown.flatMap(({ unixMs, latencyMs }) =>
     latencyMs === undefined ? [] : `${x(unixMs)},${y(latencyMs)}`,
   );
   picture.append(svg("polyline", { points: points.join(" ") }));
-  for (let ago = 0; ago <= WINDOW_MS; ago += TICK_MS) {
+  for (let ago = 0; ago <= WINDOW_MS; ago += width < NARROW_PX ? 2 * TICK_MS : TICK_MS) {
     const anchor = ago === 0 ? "end" : "middle";
     picture.append(
       svg("text", { x: x(now - ago), y: bottom + 16, "text-anchor": anchor }, ago ? `-${ago / 1000} s` : "now"),

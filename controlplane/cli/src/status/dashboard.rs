@@ -29,7 +29,8 @@ pub struct DashboardArguments {
 
 pub async fn run(arguments: DashboardArguments) -> Result<(), Failure> {
     let (servers, port) = (Servers::connect(&arguments.cluster).await?, arguments.port);
-    let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(servers)).await;
+    let context = Context { servers, flags: flags(&arguments.cluster)? };
+    let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(context)).await;
     let dashboard =
         dashboard.map_err(|error| Failure::Usage(format!("port {port}: {error}; choose another with --port")))?;
     writeln!(std::io::stdout(), "{}", dashboard.url())?;
@@ -57,13 +58,33 @@ fn open(url: &str) -> std::io::Result<NamedTempFile> {
     Ok(page)
 }
 
+/// The path is absolute, because a suggested command is pasted into another terminal.
+fn flags(KubeconfigArguments { kubeconfig, context }: &KubeconfigArguments) -> std::io::Result<Vec<String>> {
+    let path = kubeconfig.as_ref().map(std::path::absolute).transpose()?;
+    let given = [("--kubeconfig", path.map(|path| path.display().to_string())), ("--context", context.clone())];
+    Ok(given.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?])).flatten().collect())
+}
+
+struct Context {
+    servers: Servers,
+    flags: Vec<String>,
+}
+
 #[async_trait]
-impl Cluster for Servers {
+impl Cluster for Context {
     async fn status(&self) -> Result<Value, String> {
-        best_view(&self.each).await.map(|(status, _)| json!(status))
+        best_view(&self.servers.each).await.map(|(status, _)| json!(status))
     }
 
     async fn get(&self, path: &str, accept: &str) -> Result<Response<Body>, String> {
-        self.any.get(path, accept).await
+        self.servers.any.get(path, accept).await
+    }
+
+    fn namespace(&self) -> Option<&str> {
+        self.servers.namespace()
+    }
+
+    fn flags(&self) -> &[String] {
+        &self.flags
     }
 }
