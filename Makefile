@@ -429,7 +429,7 @@ e2e-multicluster: deps build-chaos
 	@helm="$$($(SCRIPTS)/program helm)" && HELM="$$helm" OCM=$(abspath $(DIR))/ocm \
 		chaos/e2e/on-bed chaos/e2e/multicluster/cases.txt $(BIN)/keelstone-chaos $(DIR)/multicluster $(BIN)/keelstone
 
-OPERATORS ?= flannel cert-manager cloudnative-pg flux syslog-ng
+OPERATORS ?= flannel cert-manager cloudnative-pg flux syslog-ng tekton velero prometheus
 
 ## Run third-party operators while the leader loses power (root, Go)
 ## Options: OPERATORS="flux flannel" KEEP=1
