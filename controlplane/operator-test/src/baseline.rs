@@ -136,7 +136,14 @@ impl Baseline {
         state
     }
 
-    fn group(&self, key: &str, object: &Value) -> String {
+    /// Whether this field of a group has been the same in all undisturbed runs, after each step.
+    pub(crate) fn is_always_compared(&self, group: &str, path: &str) -> bool {
+        let ignored = self.ignored.iter().filter(|(of, _)| of == plural(group)).map(|(_, path)| path);
+        let varying = self.steps.values().filter_map(|expected| expected.varying.get(group)).flatten();
+        !varying.chain(ignored).any(|mask| is_within(path, mask))
+    }
+
+    pub(crate) fn group(&self, key: &str, object: &Value) -> String {
         if self.deletions.contains_key(key) {
             return key.to_owned();
         }

@@ -4,6 +4,12 @@ use std::time::Duration;
 
 /// The search ends after so many failed plans, each of which costs a time-out.
 pub const FAILED_PLANS_MAX: usize = 16;
+/// A run that is void is tried so often in all. Then its plan is skipped.
+pub(crate) const ATTEMPTS_MAX: usize = 3;
+/// A failure is a finding once one of so many further runs shows it too.
+pub(crate) const CONFIRMATIONS_MAX: usize = 3;
+/// Later errors of a search are only printed.
+pub(crate) const ERRORS_MAX: usize = 20;
 /// The faults of one random plan.
 pub const FAULTS_PER_PLAN_MAX: usize = 3;
 /// An operator that causes more changes in one run does not come to rest.
@@ -21,6 +27,12 @@ pub const SCRATCH_MIB_MAX: u32 = 1024;
 pub const NODES_MAX: u32 = 100;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Of a longer time in which the run's process did not run, only this much counts toward its timeouts.
+pub(crate) const TICK_MAX: Duration = Duration::from_millis(100);
+/// A run that fails after a longer stall is void: its cluster and its operator have timeouts of their own.
+pub(crate) const STALL_MAX: Duration = Duration::from_secs(2);
+/// Begins the error of a run that says nothing about the operator, and should be repeated.
+pub(crate) const VOID: &str = "the run is void";
 /// An operator that exits is started again after this pause.
 pub const RESTART_PAUSE: Duration = Duration::from_millis(200);
 

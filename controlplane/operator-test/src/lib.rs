@@ -2,7 +2,7 @@
 //!
 //! `spec` reads the test's file. `run` is one run, with a throwaway cluster and a proxy between it and the operator; its
 //! result is a `Recording`. The rest is pure: `baseline` learns from undisturbed runs and judges others, `plans` derives
-//! faults from a recording, `search` runs and shrinks plans, `report` writes JUnit XML and HTML.
+//! faults from a recording, `search` runs, confirms and shrinks plans, `report` writes JUnit XML and HTML.
 //!
 //! Invariant: the proxy does nothing that Kubernetes' contract forbids an API server, a network or a machine.
 
@@ -20,5 +20,7 @@ mod spec;
 pub use baseline::Baseline;
 pub use fault::{Fault, Kind, Plan, Point};
 pub use recording::{Recording, Violation};
-pub use search::{search, Finding, Job, Outcome, Runner, Search, Verdict};
+#[allow(deprecated)]
+pub use search::search;
+pub use search::{investigate, Finding, Job, Outcome, Results, Runner, Search, Verdict};
 pub use spec::{duration, Spec};

@@ -65,6 +65,8 @@ pub struct Entry {
     pub ms: u64,
     pub lane: Lane,
     pub text: String,
+    /// The place in [`Recording::writes`] of a write that changed something.
+    pub write: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +76,8 @@ pub enum Lane {
     Truth,
     Read,
     Write,
+    /// The first refusal of a kind of request.
+    Refused,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +85,12 @@ pub struct Violation {
     /// What is wrong, in words that are the same in every run.
     pub subject: String,
     pub detail: String,
+}
+
+impl Recording {
+    pub(crate) fn refusals(&self) -> impl Iterator<Item = &str> {
+        self.timeline.iter().filter(|entry| entry.lane == Lane::Refused).map(|entry| entry.text.as_str())
+    }
 }
 
 impl Violation {

@@ -9,9 +9,9 @@ use std::{
 use async_trait::async_trait;
 use clap::Args;
 use keelstone_operator_test::{
-    duration, report,
+    duration, investigate, report,
     run::{execute, in_sandbox, ControlPlane},
-    search, Job, Kind, Outcome, Recording, Runner, Search, Spec,
+    Job, Kind, Outcome, Recording, Results, Runner, Search, Spec,
 };
 use tokio::io::{AsyncBufReadExt, BufReader};
 
@@ -80,39 +80,55 @@ pub async fn run(arguments: TestArguments) -> Result<(), Failure> {
     let unwritable =
         |error| Failure::Usage(format!("{}: {error}; choose another --output", arguments.output.display()));
     fs::create_dir_all(&arguments.output).map_err(unwritable)?;
-    let outcome = search(&spec, &options, &Sandboxes(std::env::current_exe()?)).await.map_err(Failure::Usage)?;
-    arguments.report(&outcome).map_err(unwritable)?;
-    let page = arguments.output.join("report.html");
-    if !outcome.findings.is_empty() {
+    let (page, mut has_page) = (arguments.output.join("report.html"), false);
+    // The last writing reports an error.
+    let save = |results: &Results| has_page |= arguments.save(results).is_ok();
+    let results = investigate(&spec, &options, &Sandboxes(std::env::current_exe()?), save).await;
+    let see = if has_page { format!("; see {}", page.display()) } else { String::new() };
+    let results = results.map_err(|error| Failure::Usage(error + &see))?;
+    let outcome = &results.outcome;
+    arguments.print(outcome);
+    arguments.save(&results).map_err(unwritable)?;
+    if outcome.findings.iter().any(|finding| finding.repeats) {
         return Err(Failure::Failed(format!("the operator misbehaves under faults: open {}", page.display())));
     }
-    match outcome.verdicts.iter().any(|verdict| verdict.is_complete) {
-        true => Ok(()),
-        false if outcome.verdicts.is_empty() => Err(Failure::Usage("no plan has run: raise --budget".into())),
-        false => Err(Failure::Usage(
-            "no run reached its faults, so nothing was tested: search again without --replay".into(),
-        )),
+    if outcome.verdicts.iter().any(|verdict| verdict.is_complete) {
+        return Ok(());
     }
+    Err(Failure::Usage(match results.errors.first() {
+        Some(error) => format!("nothing was tested: {error}"),
+        None if outcome.verdicts.is_empty() => "no plan has run: raise --budget".into(),
+        None => "no run reached its faults, so nothing was tested: search again without --replay".into(),
+    }))
 }
 
 impl TestArguments {
-    fn report(&self, outcome: &Outcome) -> std::io::Result<()> {
-        // A replay must not overwrite the plan of another finding.
-        let plan = |number| self.replay.clone().unwrap_or_else(|| self.output.join(format!("finding-{number}.yaml")));
-        let replay = |number| format!("keelstone test {} --replay {}", quoted(&self.file), quoted(&plan(number)));
+    /// The file with the plan of a finding. A replay must not overwrite the plan of another finding.
+    fn plan(&self, number: usize) -> PathBuf {
+        self.replay.clone().unwrap_or_else(|| self.output.join(format!("finding-{number}.yaml")))
+    }
+
+    fn replay_command(&self, number: usize) -> String {
+        format!("keelstone test {} --replay {}", quoted(&self.file), quoted(&self.plan(number)))
+    }
+
+    fn print(&self, outcome: &Outcome) {
         for (finding, number) in outcome.findings.iter().zip(1..) {
-            if self.replay.is_none() {
-                fs::write(plan(number), serde_yaml_ng::to_string(&finding.plan).map_err(std::io::Error::other)?)?;
-            }
-            let repeats = if finding.repeats { "" } else { " (not reproduced in a second run)" };
-            println!("\nfinding {number}{repeats}: {}", report::describe(&finding.plan));
+            let kind = if finding.repeats { "finding" } else { "unconfirmed failure" };
+            println!("\n{kind} {number}: {}", report::describe(&finding.plan));
             finding.violations.iter().take(VIOLATIONS_PRINTED_MAX).for_each(|violation| println!("  {violation}"));
-            println!("  replay: {}", replay(number));
+            println!("  replay: {}", self.replay_command(number));
         }
         println!("\n{}", report::summary(outcome));
+    }
+
+    fn save(&self, results: &Results) -> std::io::Result<()> {
+        for (finding, number) in results.outcome.findings.iter().zip(1..).filter(|_| self.replay.is_none()) {
+            fs::write(self.plan(number), serde_yaml_ng::to_string(&finding.plan).map_err(std::io::Error::other)?)?;
+        }
         let name = self.file.to_string_lossy();
-        fs::write(self.output.join("junit.xml"), report::junit(&name, outcome))?;
-        fs::write(self.output.join("report.html"), report::html(&name, outcome, replay))
+        fs::write(self.output.join("junit.xml"), report::junit(&name, &results.outcome))?;
+        fs::write(self.output.join("report.html"), report::page(&name, results, |number| self.replay_command(number)))
     }
 }
 

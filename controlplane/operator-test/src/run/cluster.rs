@@ -101,25 +101,38 @@ fn certificates() -> Result<(String, ServerTls), rcgen::Error> {
 
 impl Run {
     /// From now on, every change of the store goes into the journal.
-    pub async fn record_changes(self: &Arc<Self>) -> Result<(), String> {
-        let kv: Arc<dyn EtcdKv> = self.cluster.store.kv();
-        let all = WatchCreateRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
-        let (mut responses, run) = (kv.watch(all).await.map_err(|error| error.to_string())?, self.clone());
+    pub fn record_changes(self: &Arc<Self>) {
+        self.journal().revision = self.cluster.revision();
+        let run = self.clone();
         self.env.spawn(async move {
-            while let Some(Ok(response)) = responses.next().await {
-                for stored in response.events.into_iter().filter_map(|event| event.kv) {
-                    let revision = stored.mod_revision;
-                    let key =
-                        object_key(&String::from_utf8_lossy(&stored.key)).filter(|key| !run.job.spec.ignores(key));
-                    let change = key.map(|key| Change { revision, key, object: decode_stored(&stored.value).ok() });
-                    run.journal().note_change(
-                        revision,
-                        change.filter(|change| !change.object.as_ref().is_some_and(is_built_in)),
-                    );
-                }
+            // A store that was held up doubts its quorum for a moment, and ends its watches.
+            while run.journal().gap.is_none() {
+                run.follow_store().await;
+                // Nobody knows meanwhile whether the operator is idle.
+                run.journal().touch();
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         });
-        Ok(())
+    }
+
+    /// Notes the changes after the journal's revision, until the watch ends.
+    async fn follow_store(&self) {
+        let (kv, start_revision): (Arc<dyn EtcdKv>, _) = (self.cluster.store.kv(), self.journal().revision + 1);
+        let (key, range_end) = (vec![0].into(), vec![0].into());
+        let all = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+        let Ok(mut responses) = kv.watch(all).await else { return };
+        while let Some(Ok(response)) = responses.next().await {
+            if response.compact_revision > 0 {
+                self.journal().gap = Some("the store was compacted before its changes were recorded".into());
+            }
+            for stored in response.events.into_iter().filter_map(|event| event.kv) {
+                let revision = stored.mod_revision;
+                let key = object_key(&String::from_utf8_lossy(&stored.key)).filter(|key| !self.job.spec.ignores(key));
+                let change = key.map(|key| Change { revision, key, object: decode_stored(&stored.value).ok() });
+                let change = change.filter(|change| !change.object.as_ref().is_some_and(is_built_in));
+                self.journal().note_change(revision, change);
+            }
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use keelstone_env::Env;
 use keelstone_machinery::meta;
 use tokio::time::Instant;
 
+use super::clock::Clock;
 use crate::{
     constants::{CHANGES_MAX, TIMELINE_ENTRIES_MAX},
     fields::difference,
@@ -19,12 +20,15 @@ use crate::{
 pub struct Journal {
     env: Env,
     began: Instant,
+    pub clock: Clock,
+    /// Why changes of the store are missing.
+    pub gap: Option<String>,
     pub recording: Recording,
     pub step: usize,
     /// All changes up to this revision of the store are noted.
     pub revision: i64,
     /// The last change, fault, or new watch of the operator.
-    active: Instant,
+    active: Duration,
     /// Whether the operator has made a request since its last start.
     pub is_connected: bool,
     /// The resources that it has begun to watch since its watches were last broken.
@@ -44,10 +48,12 @@ impl Journal {
         Self {
             env: env.clone(),
             began: env.now(),
+            clock: Clock::new(env),
+            gap: None,
             recording: Recording::default(),
             step: 0,
             revision: 0,
-            active: env.now(),
+            active: Duration::ZERO,
             is_connected: false,
             watching: BTreeSet::new(),
             leases: BTreeSet::new(),
@@ -62,11 +68,11 @@ impl Journal {
     }
 
     pub fn quiet(&self) -> Duration {
-        self.env.now() - self.active
+        self.clock.now() - self.active
     }
 
     pub fn touch(&mut self) {
-        self.active = self.env.now();
+        self.active = self.clock.now();
     }
 
     pub fn is_full(&self) -> bool {
@@ -79,7 +85,28 @@ impl Journal {
         }
         if self.recording.timeline.len() < TIMELINE_ENTRIES_MAX {
             let ms = self.ms();
-            self.recording.timeline.push(Entry { ms, lane, text });
+            self.recording.timeline.push(Entry { ms, lane, text, write: None });
+        }
+    }
+
+    /// Notes a write when it is sent, so that it comes before its effects. Returns its place in the time line.
+    pub fn note_request(&mut self, text: String) -> usize {
+        let place = self.recording.timeline.len();
+        self.note(Lane::Write, text);
+        place
+    }
+
+    /// `has_changed` says that the write is noted next.
+    pub fn note_answer(&mut self, place: usize, text: String, has_changed: bool) {
+        let write = has_changed.then_some(self.recording.writes.len());
+        if let Some(entry) = self.recording.timeline.get_mut(place) {
+            (entry.text, entry.write) = (text, write);
+        }
+    }
+
+    pub fn note_refusal(&mut self, text: String) {
+        if !self.recording.refusals().any(|known| known == text) {
+            self.note(Lane::Refused, text);
         }
     }
 

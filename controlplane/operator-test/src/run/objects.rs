@@ -48,10 +48,11 @@ impl Run {
 
     /// Returns the object's key. A webhook may be down, and the object or its definition may be still to come.
     pub async fn act_with_retries(&self, action: Action, object: &Value) -> ClientResult<String> {
-        let deadline = self.env.now() + self.job.spec.timeout;
+        let deadline = self.journal().clock.now() + self.job.spec.timeout;
+        let is_in_time = || self.journal().clock.now() < deadline;
         loop {
             match self.act(action, object).await {
-                Err(error) if (error.code() >= 500 || error.is_not_found()) && self.env.now() < deadline => self.heal(),
+                Err(error) if (error.code() >= 500 || error.is_not_found()) && is_in_time() => self.heal(),
                 result => return result,
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -19,10 +19,11 @@ use serde_json::{json, Value};
 use tokio::{process::Child, sync::mpsc};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{sandbox::SCRATCH, Run};
+use super::{sandbox::SCRATCH, Run, Stop};
 use crate::{
     constants::{LOG_BYTES_MAX, RESTART_PAUSE},
     recording::Lane,
+    Violation,
 };
 
 const LOG: &str = "/run/operator.log";
@@ -63,13 +64,14 @@ impl Drop for Process {
 
 impl Run {
     /// Returns only if the operator cannot run.
-    pub async fn supervise(self: &Arc<Self>, mut commands: mpsc::Receiver<Command>) -> String {
+    pub(super) async fn supervise(self: &Arc<Self>, mut commands: mpsc::Receiver<Command>) -> Stop {
         let mut paused: Vec<Process> = Vec::new();
         loop {
             let mut process = match self.start_operator() {
                 Ok(process) => process,
                 Err(error) => {
-                    return format!("the operator cannot start: {}: {error}", self.job.spec.operator.command[0])
+                    let program = &self.job.spec.operator.command[0];
+                    return Stop::Mistake(format!("the operator cannot start: {program}: {error}"));
                 }
             };
             let pause = loop {
@@ -91,7 +93,7 @@ impl Run {
                     status = process.child.wait() => {
                         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
                         if self.job.baseline.is_none() {
-                            return format!("without any fault, the operator exits with {status}; {}", last_words());
+                            return Stop::Violation(Violation::new("the operator exits", format!("{status}; {}", last_words())));
                         }
                         self.expect_new_operator();
                         self.journal().note(Lane::Fault, format!("the operator exits with {status} and is restarted"));

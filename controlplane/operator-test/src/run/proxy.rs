@@ -3,7 +3,7 @@
 use std::{convert::Infallible, future::pending, sync::Arc};
 
 use bytes::Bytes;
-use http::{header, HeaderMap, Request, Response};
+use http::{header, HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -104,12 +104,17 @@ impl Run {
         }
         prefer_json(&mut head.headers)?;
         let resource = GroupResource { group: info.group.clone(), resource: info.resource.clone() }.to_string();
+        let (verb, what) = (info.verb.clone(), describe(&info, &resource));
         let call = Call { info, query, resource, request: Request::from_parts(head, body) };
-        match call.info.verb.as_str() {
-            "watch" => Ok(self.watch(call).await),
-            "get" | "list" => self.read(call).await,
-            _ => self.write(call).await,
+        let response = match verb.as_str() {
+            "watch" => self.clone().watch(call).await,
+            "get" | "list" => self.read(call).await?,
+            _ => self.write(call).await?,
+        };
+        if is_refusal(&verb, response.status()) {
+            self.journal().note_refusal(format!("the API server refused to {what}: {}", response.status()));
         }
+        Ok(response)
     }
 
     fn note_connected(&self) {
@@ -153,6 +158,8 @@ impl Run {
             if info.subresource.is_empty() { resource.clone() } else { format!("{resource}/{}", info.subresource) };
         let point = self.journal().next_write(&info.verb, &target);
         self.before_write(&point).await;
+        let sent = format!("{} {target} {}: no answer", info.verb, info.name);
+        let place = (!self.job.spec.ignores(&resource)).then(|| self.journal().note_request(sent));
         let before = self.cluster.revision();
         let (response, object) = self.forward(request).await?;
         let name = if info.name.is_empty() { meta::name(&object) } else { &info.name };
@@ -162,16 +169,14 @@ impl Run {
             journal.leases.insert((info.namespace.clone(), name.to_owned()));
             journal.recording.has_lease = true;
         }
-        if self.job.spec.ignores(&resource) {
-            return Ok(response);
-        }
+        let Some(place) = place else { return Ok(response) };
         let removes = info.verb.starts_with("delete") || info.subresource == "eviction";
         let has_changed = status.is_success()
             && (removes || meta::resource_version(&object).parse().is_ok_and(|at: i64| at > before));
         let fault = {
             let mut journal = self.journal();
             let reason = object["message"].as_str().map_or(String::new(), |message| format!(", {}", shorten(message)));
-            journal.note(Lane::Write, format!("{} {target} {name}: {status}{reason}", info.verb));
+            journal.note_answer(place, format!("{} {target} {name}: {status}{reason}", info.verb), has_changed);
             if !has_changed {
                 return Ok(response);
             }
@@ -214,6 +219,23 @@ impl Run {
         let body = body.collect().await?.to_bytes();
         let object = serde_json::from_slice(&body).unwrap_or_default();
         Ok((Response::from_parts(head, full(body)), object))
+    }
+}
+
+/// `list pods in default`.
+fn describe(info: &RequestInfo, resource: &str) -> String {
+    let part = |before: &str, text: &str| if text.is_empty() { String::new() } else { format!("{before}{text}") };
+    format!("{} {resource}{}{}", info.verb, part("/", &info.subresource), part(" in ", &info.namespace))
+}
+
+/// Whether a response points to a missing right, a missing definition or an invalid object, and so will come again.
+fn is_refusal(verb: &str, status: StatusCode) -> bool {
+    match status {
+        StatusCode::FORBIDDEN => true,
+        StatusCode::NOT_FOUND => matches!(verb, "list" | "watch" | "create"),
+        // A client tries a streaming list first, and falls back on a list.
+        StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => verb != "watch",
+        _ => false,
     }
 }
 

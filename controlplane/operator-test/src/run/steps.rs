@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, Instant};
+use tokio::time::sleep;
 
 use super::{
     expression::Expression,
     journal::Journal,
     objects::describe,
     operator::{last_words, Command},
-    Run,
+    Run, Stop,
 };
 use crate::{
     constants::POLL_INTERVAL,
@@ -18,28 +18,28 @@ use crate::{
     Kind, Violation,
 };
 
-enum Stop {
-    /// The test's own, which every run would meet.
-    Mistake(String),
-    Violation(Violation),
-}
-
 impl Run {
     /// # Errors
-    /// A mistake in the test.
-    pub async fn go_through_steps(&self) -> Result<(), String> {
+    /// A mistake in the test, or an operator that does not start.
+    pub(super) async fn go_through_steps(&self) -> Result<(), Stop> {
         self.wait_for_start().await?;
-        let mut plurals = self.plurals().await.map_err(|error| error.to_string())?;
+        let mut plurals = self.plurals().await.map_err(|error| Stop::Mistake(error.to_string()))?;
         plurals.retain(|plural| !self.job.spec.ignores(plural));
-        let compile =
-            |text: &String| Expression::compile(text, &plurals).map_err(|error| format!("invariants: {error}"));
+        let compile = |text: &String| {
+            Expression::compile(text, &plurals).map_err(|error| Stop::Mistake(format!("invariants: {error}")))
+        };
         let invariants = self.job.spec.invariants.iter().map(compile).collect::<Result<Vec<_>, _>>()?;
         let mut violations = match self.take_steps(&plurals).await {
             Ok(()) => Vec::new(),
             Err(Stop::Violation(violation)) => vec![violation],
-            Err(Stop::Mistake(mistake)) => return Err(mistake),
+            Err(mistake) => return Err(mistake),
         };
+        let revision = self.cluster.revision();
+        let is_recorded = self.poll(|journal| journal.revision >= revision || journal.gap.is_some()).await;
         let mut journal = self.journal();
+        if !is_recorded {
+            journal.gap = Some("the store did not report its last changes".into());
+        }
         for invariant in invariants {
             if let Some((change, why)) = invariant.first_breach(&journal.recording.changes) {
                 let detail = format!("{why} after the change of {} @{}", change.key, change.revision);
@@ -50,18 +50,20 @@ impl Run {
         Ok(())
     }
 
-    async fn wait_for_start(&self) -> Result<(), String> {
+    async fn wait_for_start(&self) -> Result<(), Stop> {
+        // A slow operator may be silent for long between its discovery and its first watch.
+        let works = |journal: &Journal| !journal.watching.is_empty() || !journal.recording.writes.is_empty();
         let has_started = |journal: &Journal| match self.job.baseline {
             Some(_) => self.is_up(journal) || self.gate.borrow().is_closed(),
-            None => journal.is_connected && journal.quiet() >= self.job.spec.rest,
+            None => works(journal) && journal.quiet() >= self.job.spec.rest,
         };
         // Any other delay is judged with the first step.
         if !self.poll(has_started).await && self.job.baseline.is_none() && !self.journal().is_connected {
-            let timeout = self.job.spec.timeout;
-            return Err(format!(
-                "the operator has made no request within {timeout:?}: it must read $KUBECONFIG; {}",
-                last_words()
-            ));
+            let subject = format!("the operator has made no request within {:?}", self.job.spec.timeout);
+            return Err(Stop::Violation(Violation::new(
+                subject,
+                format!("it must read $KUBECONFIG; {}", last_words()),
+            )));
         }
         let mut journal = self.journal();
         journal.recording.watched = journal.watching.clone();
@@ -118,7 +120,7 @@ impl Run {
 
     /// A fault that keeps the user waiting ends.
     async fn wait(&self, name: &str, check: impl Fn(&Journal) -> Result<(), String>) -> Result<(), Stop> {
-        let begun = self.env.now();
+        let begun = self.journal().clock.now();
         let is_blocked = |journal: &Journal| self.gate.borrow().is_closed() && self.has_reacted(journal, begun);
         loop {
             let in_time = self.poll(|journal| check(journal).is_ok() || is_blocked(journal)).await;
@@ -136,7 +138,7 @@ impl Run {
 
     /// Waits until the operator has done what it will do about a step.
     async fn settle(&self, step: usize) -> Result<(), Stop> {
-        let (rest, begun) = (self.job.spec.rest, self.env.now());
+        let (rest, begun) = (self.job.spec.rest, self.journal().clock.now());
         let is_settled = |journal: &Journal| match &self.job.baseline {
             None => journal.quiet() >= rest,
             Some(_) if self.gate.borrow().is_closed() => self.has_reacted(journal, begun),
@@ -242,8 +244,8 @@ impl Run {
     }
 
     /// An operator that is kept from the truth need not come to rest: it may fight the garbage collector.
-    fn has_reacted(&self, journal: &Journal, begun: Instant) -> bool {
-        journal.quiet() >= self.reaction_time() || self.env.now() - begun >= 3 * self.job.spec.rest
+    fn has_reacted(&self, journal: &Journal, begun: Duration) -> bool {
+        journal.quiet() >= self.reaction_time() || journal.clock.now() - begun >= 3 * self.job.spec.rest
     }
 
     /// The silence after which an operator that is up has reacted to what it has seen.
@@ -253,9 +255,9 @@ impl Run {
 
     /// False at the time-out.
     async fn poll(&self, condition: impl Fn(&Journal) -> bool) -> bool {
-        let deadline = self.env.now() + self.job.spec.timeout;
+        let deadline = self.journal().clock.now() + self.job.spec.timeout;
         while !condition(&self.journal()) {
-            if self.env.now() > deadline {
+            if self.journal().clock.now() > deadline {
                 return false;
             }
             sleep(POLL_INTERVAL).await;

@@ -1,0 +1,53 @@
+//! The time in which a run was able to work. A timeout must not count the time in which the machine held the run up.
+
+use std::time::Duration;
+
+use keelstone_env::Env;
+use tokio::time::Instant;
+
+use crate::constants::TICK_MAX;
+
+pub struct Clock {
+    env: Env,
+    ticked: Instant,
+    /// Up to the last tick.
+    counted: Duration,
+    longest_gap: Duration,
+}
+
+impl Clock {
+    pub fn new(env: &Env) -> Self {
+        Self { env: env.clone(), ticked: env.now(), counted: Duration::ZERO, longest_gap: Duration::ZERO }
+    }
+
+    /// Called far more often than [`TICK_MAX`], whenever the process runs.
+    pub fn tick(&mut self) {
+        (self.counted, self.longest_gap, self.ticked) = (self.now(), self.longest_stall(), self.env.now());
+    }
+
+    /// Since the start. It is right after a stall too, before the next tick.
+    pub fn now(&self) -> Duration {
+        self.counted + (self.env.now() - self.ticked).min(TICK_MAX)
+    }
+
+    pub fn longest_stall(&self) -> Duration {
+        self.longest_gap.max(self.env.now() - self.ticked)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stall_counts_as_one_tick_and_is_remembered() {
+        let (mut clock, stall) = (Clock::new(&Env::os()), Duration::from_secs(12));
+        tokio::time::advance(TICK_MAX).await;
+        clock.tick();
+        tokio::time::advance(stall).await;
+        assert_eq!((clock.now(), clock.longest_stall()), (2 * TICK_MAX, stall));
+        clock.tick();
+        tokio::time::advance(TICK_MAX / 2).await;
+        assert_eq!((clock.now(), clock.longest_stall()), (2 * TICK_MAX + TICK_MAX / 2, stall));
+    }
+}
