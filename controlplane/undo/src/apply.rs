@@ -65,13 +65,15 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Nothing can be created without its namespace. Without its claim, a workload or an operator may create an empty one.
+    /// The deletion of an owner cascades to the objects that still refer to it.
     fn may_take(&mut self, step: &Step) -> bool {
         let is_needed = |failed: &&Id| match failed.group_kind() {
+            _ if !step.before.is_null() => step.dependents.contains(failed),
             NAMESPACE => failed.name == step.id.namespace,
             CLAIM => failed.namespace == step.id.namespace && Stage::of(step) >= Stage::Workloads,
             _ => false,
         };
-        let needed = self.outcome.failures.iter().map(|(id, _)| id).find(is_needed).filter(|_| step.before.is_null());
+        let needed = self.outcome.failures.iter().map(|(id, _)| id).find(is_needed);
         let Some(why) = needed.map(|needed| format!("not attempted, because {needed} has failed")) else { return true };
         self.outcome.failures.push((step.id.clone(), why));
         false

@@ -39,6 +39,8 @@ pub struct Step {
     /// The whole objects; null if there is none.
     pub(crate) live: Value,
     pub(crate) past: Value,
+    /// Of a deletion: the objects that stay, but that the garbage collector would delete until their steps are taken.
+    pub(crate) dependents: Vec<Id>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -179,9 +181,11 @@ impl Planner<'_> {
                     resource,
                     live: live.cloned().unwrap_or_default(),
                     past,
+                    dependents: Vec::new(),
                 });
             }
         }
+        self.find_dependents();
         self.plan.steps.sort_by_key(Stage::of);
         self.plan.losses.extend(unreadable.iter().map(|(resource, why)| format!("{resource} cannot be read: {why}")));
         if !forbidden.is_empty() {
@@ -189,6 +193,21 @@ impl Planner<'_> {
             self.plan.warnings.push(format!("you may not read these resources, so they are left out: {names}"));
         }
         self.plan
+    }
+
+    fn find_dependents(&mut self) {
+        let (deleted, kept): (Vec<_>, Vec<_>) = self.plan.steps.iter_mut().partition(|step| step.after.is_null());
+        let mut deleted: BTreeMap<Id, &mut Step> = deleted.into_iter().map(|step| (step.id.clone(), step)).collect();
+        for step in kept {
+            let (mut open, mut seen) = (vec![step.id.clone()], BTreeSet::new());
+            while let Some(id) = open.pop() {
+                let references = self.inventory.live(&id).map_or(&[][..], |live| meta::owner_references(live));
+                open.extend(
+                    references.iter().flat_map(|one| id.owners(one)).filter(|owner| seen.insert(owner.clone())),
+                );
+                deleted.get_mut(&id).into_iter().for_each(|owner| owner.dependents.push(step.id.clone()));
+            }
+        }
     }
 
     /// The garbage collector would delete an object whose owners are all gone.

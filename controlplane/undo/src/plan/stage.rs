@@ -18,11 +18,14 @@ pub enum Stage {
     Others,
     /// These fail requests until their servers run.
     Webhooks,
+    /// The deletions that would otherwise cascade to objects that stay.
+    Owners,
 }
 
 impl Stage {
     pub fn of(step: &Step) -> Self {
         match step.id.group_kind() {
+            _ if !step.dependents.is_empty() => Self::Owners,
             _ if step.after.is_null() => Self::Deletions,
             ("", "Namespace") | ("apiextensions.k8s.io", _) => Self::Containers,
             ("", "ServiceAccount" | "LimitRange" | "PersistentVolume")

@@ -119,3 +119,28 @@ async fn newer_objects_stay_and_a_concurrent_change_is_a_conflict() {
     let missing = world.cluster(ADMIN).plan(&target("default/cm/none"), &then.to_string(), Options::default()).await;
     assert!(missing.unwrap_err().to_string().starts_with("configmap/none does not exist, and did not exist"));
 }
+
+#[tokio::test]
+async fn a_pruned_owner_is_deleted_only_after_older_objects_are_released() {
+    let world = World::start().await;
+    world.apply("default/Secret/old", json!({})).await;
+    let then = world.revision();
+    let owned_by = |owner: &Value| json!({"metadata": {"ownerReferences": [reference(owner, true)]}});
+    let new = world.apply("default/ConfigMap/new", json!({})).await;
+    let between = world.apply("default/ConfigMap/between", owned_by(&new)).await;
+    let adopted = world.apply("default/Secret/old", owned_by(&between)).await;
+    let mut pruning = Options::default();
+    pruning.prunes = true;
+
+    let plan = world.plan("Namespace/default", then, pruning).await;
+    assert_eq!(steps(&plan), ["change secret/old", "delete configmap/new"]);
+    let mut changed = owned_by(&between);
+    changed["data"] = json!({"key": "YQ=="});
+    world.apply("default/Secret/old", changed).await;
+    let failures = world.cluster(ADMIN).apply(&plan, &|_| {}).await.failures;
+    assert_eq!(failures[1].1, "not attempted, because secret/old has failed");
+
+    world.undo("Namespace/default", then, pruning).await;
+    world.until("the cascade", async || world.get("default/ConfigMap/between").await.is_null()).await;
+    assert_eq!(world.get("default/Secret/old").await["metadata"]["uid"], adopted["metadata"]["uid"]);
+}
