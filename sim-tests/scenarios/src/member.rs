@@ -71,6 +71,7 @@ struct State {
 #[derive(Clone)]
 pub struct Member {
     pub mvcc: Arc<Mvcc>,
+    pub kv: Arc<dyn keelstone_store_client::EtcdKv>,
     pub status: watch::Receiver<RaftStatus>,
     cluster_id: u64,
     raft: RaftNode,
@@ -89,7 +90,7 @@ impl Members {
         let (orders, mut received) = mpsc::channel(ORDERS_QUEUED_MAX);
         let (mvcc, raft) = (Arc::clone(store.mvcc()), store.raft().clone());
         let cluster_id = store.cluster_id();
-        let member = Member { mvcc, status: status.clone(), cluster_id, raft: raft.clone(), orders };
+        let member = Member { mvcc, kv: store.kv(), status: status.clone(), cluster_id, raft: raft.clone(), orders };
         self.state().begins(name, member);
         shared.saw("member_starts");
         let mut led = false;

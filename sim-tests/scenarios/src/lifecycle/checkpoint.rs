@@ -53,6 +53,7 @@ impl Operator {
             epochs::check(&ledger.acknowledged)?;
         }
         self.eventually(LIVENESS_TIME_MAX, async || self.look_at_nodes().await).await?;
+        self.check_history().await?;
         self.try_stolen().await?;
         self.ledger.borrow_mut().is_resting = false;
         Ok(())

@@ -3,6 +3,7 @@
 
 mod bucket;
 mod checkpoint;
+mod history;
 mod machine;
 mod master;
 mod operator;
@@ -40,6 +41,7 @@ pub const DECRYPTION: &str = "every object can be decrypted (23)";
 pub const RENEWAL: &str = "certificates are renewed (28)";
 pub const SETTINGS: &str = "machines run with the last accepted settings (30)";
 pub const ROLLBACK: &str = "an upgrade can be rolled back until it is finalized (31)";
+const HISTORY: &str = "the history shows what the store had (32)";
 const COMMANDS: &str = "a repeated command succeeds";
 
 const MASTERS: [&str; 4] = ["m1", "m2", "m3", "m4"];

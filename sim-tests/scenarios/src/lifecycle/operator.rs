@@ -20,6 +20,7 @@ use tokio::{
 
 use super::{
     bucket::Outage,
+    history,
     machine::Machine,
     now,
     shell::{Command, Patience, Terminal},
@@ -133,6 +134,7 @@ impl Operator {
         self.ledger.borrow_mut().eras.push(Era::default());
         self.site.shared.set_stage(Stage::Healed);
         spawn_local(user::write(self.fleet.clone(), Rc::clone(&self.ledger)));
+        spawn_local(history::take_samples(self.fleet.clone(), Rc::clone(&self.ledger)));
         if let Err(violation) = self.live().await {
             self.site.shared.violated(violation);
         }

@@ -118,6 +118,7 @@ pub struct Era {
 pub struct Ledger {
     pub eras: Vec<Era>,
     pub acknowledged: Vec<Acknowledged>,
+    pub samples: Vec<super::history::Sample>,
     /// Writes that were acknowledged, that failed, and whose outcome is unknown.
     pub counts: [usize; 3],
     pub is_resting: bool,

@@ -230,6 +230,7 @@ impl Operator {
             self.site.members.roll_back();
             // No member can know which revisions it has handed out since its snapshot.
             self.ledger.borrow_mut().acknowledged.clear();
+            self.ledger.borrow_mut().samples.clear();
         }
         for victim in &victims {
             victim.switch_on().await;
