@@ -57,9 +57,19 @@ pub struct Informer<T: Object> {
 impl<T: Object> Informer<T> {
     /// Starts to list and watch the objects of `api`.
     pub fn spawn(api: Api<T>, options: InformerOptions) -> Self {
+        Self::start(api, options, Wanted::Newest)
+    }
+
+    /// As [`Informer::spawn`], but the first list is at `resourceVersion=0`. It may be older than what this client saw
+    /// before its restart (Kubernetes issue 59848).
+    pub fn spawn_from_cache(api: Api<T>, options: InformerOptions) -> Self {
+        Self::start(api, options, Wanted::Any)
+    }
+
+    fn start(api: Api<T>, options: InformerOptions, first: Wanted) -> Self {
         let store = Store::fed_from(Some(api.clone()));
         let env = api.client().env().clone();
-        let reflector = Reflector { api, options, store: store.clone() };
+        let reflector = Reflector { api, options, first, store: store.clone() };
         Self { store, task: env.spawn(reflector.run()) }
     }
 
@@ -98,11 +108,14 @@ enum Wanted {
     Newest,
     /// Any that is not older than the store's.
     NotOlder,
+    /// Whatever an API server has in memory.
+    Any,
 }
 
 struct Reflector<T> {
     api: Api<T>,
     options: InformerOptions,
+    first: Wanted,
     store: Store<T>,
 }
 
@@ -118,7 +131,7 @@ impl<T: Object> Reflector<T> {
 
     async fn list_and_watch(&self) {
         let mut backoff = RELIST_BACKOFF;
-        let mut wanted = Some(Wanted::Newest);
+        let mut wanted = Some(self.first);
         // At this time the store's state was part of the cluster's history.
         let mut confirmed = self.now();
         // A second 410 in a row without a healthy watch between is retried only after a backoff.
@@ -206,7 +219,7 @@ impl<T: Object> Reflector<T> {
         if seen > 0 {
             fault::sight(Sight::InformerRelisted);
         }
-        let list = if bug::planted(Bug::ListRewinds) {
+        let list = if wanted == Wanted::Any || bug::planted(Bug::ListRewinds) {
             self.pages(ListOptions { resource_version: Some("0".into()), ..options }).await?
         } else if wanted == Wanted::NotOlder {
             let options = ListOptions {

@@ -57,6 +57,13 @@ pub enum Command {
     /// Partitions the cluster that `keelstone up` started, or slows down its network links or disks. See
     /// docs/guides/faults.md.
     Fault(keelstone_local::fault::FaultArguments),
+    /// Checks the local cluster's linearizability under faults.
+    ///
+    /// Clients read and write ConfigMaps in the cluster that `keelstone up` started, and record their history. The command
+    /// checks the history, exports it for Porcupine and Jepsen, and writes a report. See docs/guides/consistency.md.
+    ///
+    /// The exit code is 0 if the history is linearizable, 1 if it is not, and 2 without a verdict.
+    Experiment(keelstone_experiment::ExperimentArguments),
     /// Sets up controller-runtime's envtest to use Keelstone.
     ///
     /// Creates links named etcd and kube-apiserver in a directory, and prints its path. Set KUBEBUILDER_ASSETS to that

@@ -85,6 +85,7 @@ fn dispatch() -> u8 {
         Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => keelstone_local::kill(&arguments).map_err(Failure::from),
         Command::Fault(arguments) => keelstone_local::fault::run(arguments).map_err(Failure::from),
+        Command::Experiment(arguments) => return own_code(run(commands::experiment::run(arguments)), &flags),
         Command::DelayPackets { device, delay_ms } => {
             run(keelstone_local::fault::delay_packets(&device, delay_ms, commands::asked_to_stop()))
         }

@@ -20,6 +20,8 @@ pub struct Cluster {
     pub processes: Processes,
     pub program: PathBuf,
     pub perturbation: Option<PathBuf>,
+    /// `--plant k8s-59848`.
+    pub has_cached_pod_lists: bool,
 }
 
 /// The name of a worker's container runtime among the processes.

@@ -63,6 +63,13 @@ pub struct UpArguments {
     /// command starts (docs/guides/faults.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
+    /// Reintroduces a known bug in the workers that this command starts. With k8s-59848, a worker may run a pod that has
+    /// moved to another node (docs/guides/consistency.md).
+    #[arg(long, value_name = "BUG", value_parser = ["k8s-59848"])]
+    plant: Option<String>,
+    /// Exits once the processes are started, without waiting for the cluster to be ready.
+    #[arg(long)]
+    no_wait: bool,
 }
 
 #[derive(Args)]
@@ -150,6 +157,7 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
         processes: Processes::new(&dir)?,
         program: std::env::current_exe()?,
         perturbation: arguments.perturbation.map(|file| file.canonicalize()).transpose()?,
+        has_cached_pod_lists: arguments.plant.is_some(),
         spec,
         dir,
     };
@@ -160,8 +168,10 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
         println!("The cluster may not become ready under these faults; `keelstone fault heal` removes them.");
         return Ok(());
     }
-    cluster.wait_ready().await?;
-    cluster.say_what_next(begun);
+    if !arguments.no_wait {
+        cluster.wait_ready().await?;
+        cluster.say_what_next(begun);
+    }
     Ok(())
 }
 

@@ -10,6 +10,8 @@ use super::{
     spec::{MasterSpec, WorkerSpec},
 };
 
+pub const PERTURBATION_FLAG: &str = "--perturbation";
+
 impl Cluster {
     pub fn path(&self, name: &str) -> String {
         self.dir.join(name).display().to_string()
@@ -46,7 +48,7 @@ impl Cluster {
             all.extend(flags(&[("--backup-dir", dir), ("--backup-keep", "2".into())]));
         }
         if let Some(plan) = &self.perturbation {
-            all.extend(flags(&[("--perturbation", plan.display().to_string())]));
+            all.extend(flags(&[(PERTURBATION_FLAG, plan.display().to_string())]));
         }
         all
     }
@@ -80,6 +82,7 @@ impl Cluster {
         // All workers share one disk and one memory: evictions by one would not help, and hit all. Images that came from
         // files are in no registry, so none is removed either.
         all.extend(["--eviction-hard=".to_owned(), "--image-gc-high-threshold=100".to_owned()]);
+        all.extend(self.has_cached_pod_lists.then(|| "--unsafe-cached-pod-list".to_owned()));
         // On loopback addresses all workers share the machine's packet filter.
         all.extend(match &self.spec.network {
             Some(network) => flags(&[
@@ -140,7 +143,15 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let dir = temporary.path().to_owned();
         let (pki, processes) = (Pki::at(&Env::os(), &dir), Processes::new(&dir).unwrap());
-        let cluster = Cluster { dir, spec, pki, processes, program: "keelstone".into(), perturbation: None };
+        let cluster = Cluster {
+            dir,
+            spec,
+            pki,
+            processes,
+            program: "keelstone".into(),
+            perturbation: None,
+            has_cached_pod_lists: false,
+        };
         cluster.agent_flags(&cluster.spec.workers[0]).into_iter().skip_while(|word| word != "--pod-max-pids").nth(1)
     }
 

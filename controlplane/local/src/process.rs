@@ -54,6 +54,12 @@ impl Processes {
         (start_ticks(started.pid) == Some(started.start_ticks)).then_some(started)
     }
 
+    /// The program and the arguments of a running process.
+    pub fn command_line(&self, name: &str) -> Option<Vec<String>> {
+        let text = fs::read_to_string(format!("/proc/{}/cmdline", self.running(name)?.pid)).ok()?;
+        Some(text.split_terminator('\0').map(str::to_owned).collect())
+    }
+
     /// All names that were ever started, sorted.
     pub fn names(&self) -> Vec<String> {
         let entries = fs::read_dir(self.dir.join("pids")).into_iter().flatten().flatten();

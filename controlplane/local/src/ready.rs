@@ -8,6 +8,7 @@ use std::{
 };
 
 use keelstone_env::{ClientTls, Env, TlsConnector};
+use keelstone_lifecycle::pki::Pki;
 use serde_json::Value;
 
 use super::{cluster::Cluster, spec::Timings};
@@ -19,17 +20,18 @@ const POLL: Duration = Duration::from_millis(100);
 /// Pods are refused until a controller has made this.
 const DEFAULT_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
 
-impl Cluster {
-    fn admin(&self, env: &Env) -> Result<Arc<dyn TlsConnector>, Error> {
-        let identity = Some((self.pki.read("admin.crt")?, self.pki.read("admin.key")?));
-        let tls = ClientTls { ca: self.pki.read("ca.crt")?, identity, alpn: vec!["http/1.1".into()] };
-        Ok(env.tls().client(&tls)?)
-    }
+/// TLS with the administrator's certificate.
+pub fn admin(env: &Env, pki: &Pki) -> Result<Arc<dyn TlsConnector>, Error> {
+    let identity = Some((pki.read("admin.crt")?, pki.read("admin.key")?));
+    let tls = ClientTls { ca: pki.read("ca.crt")?, identity, alpn: vec!["http/1.1".into()] };
+    Ok(env.tls().client(&tls)?)
+}
 
+impl Cluster {
     /// Every master ready, every worker's node Ready, the balancer answering, and the namespace `default` taking pods.
     pub async fn wait_ready(&self) -> Result<(), Error> {
         let env = Env::os();
-        let tls = self.admin(&env)?;
+        let tls = admin(&env, &self.pki)?;
         let deadline = Instant::now() + READY_WAIT;
         loop {
             let missing = self.missing(&env, &*tls).await;

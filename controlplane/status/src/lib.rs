@@ -15,6 +15,7 @@ mod text;
 
 pub use changes::{Change, Changes};
 pub use cluster::{ClusterStatus, Health, Installation, Master, Nodes, Observation, Role};
+pub use commands::shell_word;
 pub use nodes::NodeFacts;
 pub use problems::{Problem, Reason};
 pub use report::{Backup, Certificate, Pace, Report, WriteTest};

@@ -31,6 +31,9 @@ pub struct NodeOptions {
     /// They are asked in this order.
     pub registry_mirrors: Vec<Mirror>,
     pub credential_providers: CredentialProviders,
+    /// The first list of the node's pods may be stale, so the agent may start a pod that has moved to another node. Only
+    /// to demonstrate Kubernetes issue 59848.
+    pub unsafe_cached_pod_list: bool,
 }
 
 /// Reads a taint as `kubectl taint` takes it: `key=value:effect` or `key:effect`.

@@ -12,21 +12,17 @@ pub mod credentials;
 pub mod daemons;
 pub mod durability;
 pub mod election;
-mod ending;
 pub mod epochs;
 pub mod eviction;
 pub mod exclusive;
-pub mod export;
 pub mod fence;
 mod graph;
 pub mod growth;
-pub mod history;
 pub mod identity;
 pub mod jobs;
 pub mod leadership;
 pub mod lease;
 pub mod lineage;
-pub mod linearizability;
 mod list_client;
 pub mod lock;
 pub mod mirror;
@@ -38,7 +34,6 @@ pub mod quota;
 pub mod ran;
 pub mod reads;
 pub mod recording;
-mod register_client;
 pub mod replicas;
 pub mod rest;
 pub mod restored;
@@ -54,22 +49,9 @@ pub mod untouched;
 pub mod watch;
 pub mod watch_prev_kv;
 
-pub use ending::{Ended, Ending};
-pub use history::{Call, Event, History, Operation, Outcome};
+// `keelstone experiment` needs these too, so they are on a lower layer.
+pub use keelstone_consistency::{
+    export, history, linearizability, Call, Ended, Ending, Event, History, Operation, Outcome, RegisterClient,
+    Violation,
+};
 pub use list_client::ListClient;
-pub use register_client::RegisterClient;
-
-/// A broken invariant, told so that a person can follow it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{invariant}: {story}")]
-pub struct Violation {
-    /// The name of the checker.
-    pub invariant: &'static str,
-    pub story: String,
-}
-
-impl Violation {
-    pub fn new(invariant: &'static str, story: impl Into<String>) -> Self {
-        Self { invariant, story: story.into() }
-    }
-}

@@ -1,5 +1,5 @@
 module example.com/porcupine
 
-go 1.26.0
+go 1.23
 
 require github.com/anishathalye/porcupine v1.3.1

@@ -7,9 +7,9 @@ use std::{
 
 use http::Method;
 use keelstone_chaos_bed::constants::client_address;
-use keelstone_chaos_store::{workloads::Actor, Class};
+use keelstone_chaos_store::workloads::Actor;
 pub use keelstone_checkers::objects::is_so as is;
-use keelstone_checkers::Outcome;
+pub use keelstone_consistency::config_maps::{class, read_by_list, revision};
 use serde_json::Value;
 
 use crate::{
@@ -81,29 +81,6 @@ impl Api {
         }
         Err(said)
     }
-}
-
-/// How a call that may change something ended.
-pub fn class(sent: &Sent) -> Class {
-    match sent {
-        Sent::Answer { code: 200..=299, .. } => Class::Ok,
-        Sent::Answer { code: 400..=499, .. } | Sent::Unsent(_) => Class::Failed,
-        Sent::Answer { .. } | Sent::Unanswered(_) => Class::Unknown,
-    }
-}
-
-/// An object's or a list's resourceVersion, which is the store's revision; 0 if it tells none.
-pub fn revision(object: &Value) -> i64 {
-    object["metadata"]["resourceVersion"].as_str().and_then(|r| r.parse().ok()).unwrap_or(0)
-}
-
-/// The outcome of a read that lists the one object, and the object's revision, 0 if there is none. A list is used
-/// because it tells the revision that it was read at.
-pub fn read_by_list(list: &Value) -> (Outcome, i64) {
-    let item = &list["items"][0];
-    let mod_revision = if item.is_null() { 0 } else { revision(item) };
-    let value = item["data"]["value"].as_str().map(str::to_owned);
-    (Outcome::Read { value, mod_revision, revision: revision(list) }, mod_revision)
 }
 
 pub fn name(object: &Value) -> &str {

@@ -7,6 +7,7 @@ use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
+pub use keelstone_consistency::config_maps::Sent;
 use keelstone_env::{ClientTls, Env, TlsConnector};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -23,30 +24,6 @@ pub struct Access {
     pub ca: String,
     pub certificate: String,
     pub key: String,
-}
-
-/// The outcome of a request.
-#[derive(Debug)]
-pub enum Sent {
-    Answer {
-        code: u16,
-        body: Value,
-    },
-    /// It never left: certainly without effect.
-    Unsent(String),
-    /// It was sent, and no answer came.
-    Unanswered(String),
-}
-
-impl Sent {
-    /// The body of a success; else what went wrong.
-    pub fn success(self) -> Result<Value, String> {
-        match self {
-            Self::Answer { code: 200..=299, body } => Ok(body),
-            Self::Answer { code, body } => Err(format!("{code} {}", body["message"].as_str().unwrap_or_default())),
-            Self::Unsent(text) | Self::Unanswered(text) => Err(text),
-        }
-    }
 }
 
 /// One address of the API with credentials.

@@ -7,10 +7,9 @@ use std::{
 };
 
 use keelstone_chaos_report::{page, About};
-use keelstone_chaos_store::{
-    record::{Class, Line, NEMESIS},
-    verdict::Check,
-    Verdict,
+use keelstone_consistency::{
+    line::{Class, Line, NEMESIS},
+    verdict::{Check, Verdict},
 };
 use serde_json::json;
 

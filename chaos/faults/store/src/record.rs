@@ -10,66 +10,12 @@ use std::{
 
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_checkers::recording::{self, Data, Writer};
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
-use serde_json::Value;
+pub use keelstone_consistency::line::{Class, Line, MISS, NEMESIS, SUITE};
 
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Class {
-    Ok,
-    /// Certainly without effect.
-    Failed,
-    /// Perhaps carried out, perhaps later.
-    Unknown,
-    /// Not an operation of a client: a fault, or a remark.
-    Info,
-}
-
-/// One operation of a client, or one fault.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Line<W = Value> {
-    /// The workload, or `nemesis`.
-    pub source: String,
-    pub client: u32,
-    /// The member that was asked, or that was harmed.
-    pub host: String,
-    pub start_us: u64,
-    pub end_us: u64,
-    /// Such as `read` or `transfer`; a nemesis' name.
-    pub kind: String,
-    pub class: Class,
-    /// It changes the store if it is acknowledged.
-    pub writes: bool,
-    /// The details that the source's checker reads.
-    pub what: W,
-}
-
-pub const NEMESIS: &str = "nemesis";
-/// The source of the suite's own remarks.
-pub const SUITE: &str = "suite";
-/// The kind of remark for a fault that found nothing to harm.
-pub const MISS: &str = "miss";
-
-impl Line {
-    /// Whether a nemesis was at work. One that found nothing to harm may still have restarted a process.
-    pub fn is_disturbance(&self) -> bool {
-        self.source == NEMESIS || (self.source == SUITE && self.kind == MISS)
-    }
-
-    /// # Errors
-    /// The line is of another kind.
-    pub fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
-        T::deserialize(&self.what).map_err(|e| format!("{} of {}: {e}", self.kind, self.source))
-    }
-}
-
-impl<W> Line<W> {
-    /// The same line with another form of what the source's checker reads.
-    fn converted<V: From<W>>(self) -> Line<V> {
-        let Self { source, client, host, start_us, end_us, kind, class, writes, what } = self;
-        Line { source, client, host, start_us, end_us, kind, class, writes, what: what.into() }
-    }
+/// The same line with another form of what the source's checker reads.
+fn converted<W, V: From<W>>(line: Line<W>) -> Line<V> {
+    let Line { source, client, host, start_us, end_us, kind, class, writes, what } = line;
+    Line { source, client, host, start_us, end_us, kind, class, writes, what: what.into() }
 }
 
 /// The history as it grows: in memory, and in a file.
@@ -109,7 +55,7 @@ impl Recorder {
     pub fn add(&self, line: Line) {
         let mut kept = self.kept();
         if kept.error.is_none() {
-            kept.error = kept.file.add(&line.clone().converted::<Data>()).err();
+            kept.error = kept.file.add(&converted::<_, Data>(line.clone())).err();
         }
         kept.lines.push(line);
     }
@@ -160,7 +106,7 @@ pub fn read(file: &Path) -> Outcome<Vec<Line>> {
     let bytes = std::fs::read(file)?;
     let lines: Result<Vec<Line>, String> = if recording::is_recording(&bytes) {
         let lines = recording::read::<Line<Data>>(&bytes).map_err(|e| e.to_string());
-        lines.map(|lines| lines.into_iter().map(Line::converted).collect())
+        lines.map(|lines| lines.into_iter().map(converted).collect())
     } else {
         serde_json::Deserializer::from_slice(&bytes).into_iter().collect::<Result<_, _>>().map_err(|e| e.to_string())
     };

@@ -8,10 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::Method;
-use keelstone_chaos_cluster::{read_by_list, revision};
 use keelstone_checkers::{Call, History, Operation, Outcome};
-use serde_json::json;
+use keelstone_consistency::config_maps::{compare_and_set, outcome, read_path};
 use tokio::task::JoinHandle;
 
 use crate::http_client::{Connection, Endpoint, Sent};
@@ -89,52 +87,28 @@ impl Client {
         u64::try_from(self.clock.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    fn record(&self, start_us: u64, call: Call, outcome: Outcome) {
-        let operation = Operation { client: self.number, start_us, end_us: self.now_us(), call, outcome };
+    fn record(&self, start_us: u64, call: Call, sent: Sent) -> Outcome {
+        let outcome = outcome(&call, sent);
+        let operation =
+            Operation { client: self.number, start_us, end_us: self.now_us(), call, outcome: outcome.clone() };
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
+        outcome
     }
 
-    /// A consistent read: a list of the one object, because a list tells the revision that it was read at.
-    /// Returns the object's revision, 0 if there is none.
+    /// A consistent read. Returns the object's revision, 0 if there is none.
     async fn read(&mut self, key: &str) -> Option<i64> {
-        let path = format!("{}?fieldSelector=metadata.name%3D{key}", self.collection);
         let start_us = self.now_us();
-        let sent = self.connection.get(&path, CALL_MAX).await;
-        let (outcome, mod_revision) = match sent {
-            Sent::Answer { code: 200, body } => {
-                let (outcome, mod_revision) = read_by_list(&body);
-                (outcome, Some(mod_revision))
-            }
-            Sent::Answer { code, body } => (Outcome::Failed { error: format!("{code} {}", body["message"]) }, None),
-            Sent::Unsent(error) | Sent::Unanswered(error) => (Outcome::Failed { error }, None),
-        };
-        self.record(start_us, Call::Read { key: key.to_owned() }, outcome);
-        mod_revision
+        let sent = self.connection.get(&read_path(&self.collection, key, false), CALL_MAX).await;
+        match self.record(start_us, Call::Read { key: key.to_owned() }, sent) {
+            Outcome::Read { mod_revision, .. } => Some(mod_revision),
+            _ => None,
+        }
     }
 
     async fn compare_and_set(&mut self, key: &str, expected: i64, value: String) {
-        let mut object = json!({
-            "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": key}, "data": {"value": value},
-        });
-        let (method, path) = if expected == 0 {
-            (Method::POST, self.collection.clone())
-        } else {
-            object["metadata"]["resourceVersion"] = expected.to_string().into();
-            (Method::PUT, format!("{}/{key}", self.collection))
-        };
+        let (method, path, object) = compare_and_set(&self.collection, key, expected, &value);
         let start_us = self.now_us();
         let sent = self.connection.send(method, &path, Some(&object), CALL_MAX).await;
-        let outcome = match sent {
-            Sent::Answer { code: 200..=299, body } => Outcome::Written { revision: revision(&body) },
-            // A conflict does not tell the revision.
-            Sent::Answer { code: 409, .. } => Outcome::Refused { revision: 0 },
-            Sent::Answer { code: code @ (400..=499), body } => {
-                Outcome::Failed { error: format!("{code} {}", body["message"]) }
-            }
-            Sent::Unsent(error) => Outcome::Failed { error },
-            Sent::Answer { code, body } => Outcome::Unknown { error: format!("{code} {}", body["message"]) },
-            Sent::Unanswered(error) => Outcome::Unknown { error },
-        };
-        self.record(start_us, Call::CompareAndSet { key: key.to_owned(), expected, value }, outcome);
+        self.record(start_us, Call::CompareAndSet { key: key.to_owned(), expected, value }, sent);
     }
 }

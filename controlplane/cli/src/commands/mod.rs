@@ -9,6 +9,7 @@ mod audit;
 pub mod backup;
 pub mod balancer;
 pub mod dns;
+pub mod experiment;
 mod hardened;
 mod heading;
 pub mod hollow;

@@ -35,6 +35,10 @@ pub struct PodArguments {
     /// The directory with the programs of the credential providers.
     #[arg(long, value_name = "DIR", requires = "image_credential_provider_config", help_heading = heading::IMAGES)]
     image_credential_provider_bin_dir: Option<PathBuf>,
+    /// Only for demonstrations: starts from a cached list of pods, and so may run a pod that has moved to another node
+    /// (docs/guides/consistency.md).
+    #[arg(long, help_heading = heading::PODS)]
+    unsafe_cached_pod_list: bool,
 }
 
 impl PodArguments {
@@ -44,6 +48,7 @@ impl PodArguments {
 
     pub fn apply(&self, options: &mut NodeOptions) -> Result<(), Failure> {
         options.seccomp_default = self.seccomp_default;
+        options.unsafe_cached_pod_list = self.unsafe_cached_pod_list;
         options.registry_mirrors.clone_from(&self.registry_mirrors);
         if let (Some(file), Some(dir)) =
             (&self.image_credential_provider_config, &self.image_credential_provider_bin_dir)

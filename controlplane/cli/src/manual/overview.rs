@@ -14,7 +14,7 @@ pub const GROUPS: [(&str, &[&str]); 7] = [
     ),
     ("Observe", &["status", "dashboard", "support-bundle"]),
     ("Go back", &["history", "undo"]),
-    ("Test", &["kill", "fault", "test", "envtest"]),
+    ("Test", &["kill", "fault", "experiment", "test", "envtest"]),
     (
         "Components",
         &["server", "agent", "store", "apiserver", "scheduler", "controller-manager", "proxy", "dns", "ingress"],

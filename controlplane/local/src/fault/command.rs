@@ -20,7 +20,7 @@ use crate::{commands::existing, process::Processes, spec::ClusterSpec, Error, DE
 const FAULTS_MAX: usize = 16;
 const DELAY_MS_MAX: u64 = 60_000;
 /// Masters have read a changed list after this time.
-const FOLLOW_TIME: Duration = TLS_FILES_INTERVAL.saturating_add(Duration::from_millis(200));
+pub(super) const FOLLOW_TIME: Duration = TLS_FILES_INTERVAL.saturating_add(Duration::from_millis(200));
 
 #[derive(Args)]
 pub struct FaultArguments {
@@ -45,7 +45,7 @@ enum Action {
 }
 
 #[derive(Subcommand)]
-enum NewFault {
+pub(super) enum NewFault {
     /// Drops all packets between groups of masters and workers, including those of their pods.
     Partition(LinkArguments),
     /// Delays all packets between groups of masters and workers, in each direction.
@@ -67,17 +67,18 @@ enum NewFault {
 }
 
 #[derive(Args)]
-struct LinkArguments {
+pub(super) struct LinkArguments {
     /// Groups of hosts, such as m1,w1; `masters` and `workers` stand for all hosts of that role. With one group, all
     /// other hosts form the second group. With several, hosts outside the groups are not affected.
     #[arg(required = true, value_name = "GROUP")]
-    groups: Vec<String>,
+    pub groups: Vec<String>,
     /// Affects only the packets from the first group to the second.
     #[arg(long)]
-    one_way: bool,
+    pub one_way: bool,
 }
 
-fn delay_ms(text: &str) -> Result<u64, String> {
+/// Reads the delay of a slow disk or link.
+pub fn delay_ms(text: &str) -> Result<u64, String> {
     let ms = keelstone_env::duration::parse(text).and_then(|delay| u64::try_from(delay.as_millis()).ok());
     ms.filter(|ms| (1..=DELAY_MS_MAX).contains(ms)).ok_or("not a duration from 1ms to 1m, such as 250ms".into())
 }
@@ -117,7 +118,7 @@ pub(crate) fn remove_all(dir: &Path) -> Result<(), Error> {
 }
 
 /// Replaces the list of faults, one command at a time.
-fn change(
+pub(super) fn change(
     (dir, spec, processes): &(PathBuf, ClusterSpec, Processes),
     edit: impl FnOnce(std::io::Result<Vec<Fault>>) -> Result<Vec<Fault>, Error>,
 ) -> Result<Vec<Fault>, Error> {
@@ -139,7 +140,7 @@ fn print(faults: &[Fault]) {
     }
 }
 
-fn check_running(spec: &ClusterSpec, processes: &Processes) -> Result<(), Error> {
+pub(super) fn check_running(spec: &ClusterSpec, processes: &Processes) -> Result<(), Error> {
     if processes.names().iter().all(|name| processes.running(name).is_none()) {
         return Err(Error::Usage("the cluster is not running; `keelstone up` starts it".into()));
     }
@@ -164,7 +165,7 @@ fn heal(mut faults: Vec<Fault>, number: usize) -> Result<Vec<Fault>, String> {
 }
 
 impl NewFault {
-    fn add_to(self, mut faults: Vec<Fault>, spec: &ClusterSpec) -> Result<Vec<Fault>, String> {
+    pub(super) fn add_to(self, mut faults: Vec<Fault>, spec: &ClusterSpec) -> Result<Vec<Fault>, String> {
         let fault = match self {
             Self::Partition(links) => Fault::Partition { links: links.resolve(spec)? },
             Self::SlowLink { links, delay } => Fault::SlowLink { links: links.resolve(spec)?, delay_ms: delay },

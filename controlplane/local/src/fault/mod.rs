@@ -7,9 +7,11 @@ mod kernel;
 mod list;
 mod master;
 mod rules;
+mod running;
 
+pub use command::{delay_ms, run, FaultArguments};
 pub(crate) use command::{keep, remove_all};
-pub use command::{run, FaultArguments};
 pub use kernel::delay_packets;
 pub(crate) use master::MASTER_FLAG;
 pub use master::{follow, FollowedFaults};
+pub use running::{FaultKind, Injected, RunningCluster};

@@ -16,7 +16,8 @@ impl Shared {
             stale_start: false,
             ..InformerOptions::fields(format!("spec.nodeName={}", self.config.node_name))
         };
-        let informer = Informer::spawn(self.client.resource::<Pod>(), options);
+        let spawn = if self.options.unsafe_cached_pod_list { Informer::spawn_from_cache } else { Informer::spawn };
+        let informer = spawn(self.client.resource::<Pod>(), options);
         // A pod may have been deleted while no agent ran, so the API gets some time to answer before checkpoints count.
         let resuming = async {
             tokio::time::sleep(Duration::from_secs(RESUME_WAIT_S)).await;

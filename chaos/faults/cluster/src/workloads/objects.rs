@@ -14,12 +14,13 @@ use keelstone_chaos_store::{
     Class, Cluster, Line,
 };
 use keelstone_checkers::{durability, linearizability, reads, Call, Event, History, Operation, Outcome, Violation};
+use keelstone_consistency::config_maps::{compare_and_set, outcome, read_path};
 use rand::Rng;
 use serde_json::{json, Value};
 
 use super::{make_namespace, stored};
 use crate::{
-    api::{class, read_by_list, revision, Api},
+    api::{class, Api},
     http_client::Sent,
 };
 
@@ -51,42 +52,23 @@ impl Objects {
     /// A list of the one object, because a list tells the revision that it was read at. Returns the object's revision, 0 if
     /// there is none.
     async fn read(&self, actor: &Actor, key: &str, cached: bool) -> Option<i64> {
-        let at = if cached { "&resourceVersion=0" } else { "" };
-        let path = format!("{}?fieldSelector=metadata.name%3D{key}{at}", collection());
         let start_us = actor.now_us();
-        let sent = self.api.send(actor, Method::GET, &path, None).await;
-        let (outcome, mod_revision) = match sent {
-            Sent::Answer { code: 200, body } => {
-                let (outcome, mod_revision) = read_by_list(&body);
-                (outcome, Some(mod_revision))
-            }
-            other => (Outcome::Failed { error: other.success().err().unwrap_or_default() }, None),
-        };
+        let sent = self.api.send(actor, Method::GET, &read_path(&collection(), key, cached), None).await;
+        let call = Call::Read { key: key.into() };
+        let outcome = outcome(&call, sent);
+        let mod_revision = if let Outcome::Read { mod_revision, .. } = outcome { Some(mod_revision) } else { None };
         let class = if mod_revision.is_some() { Class::Ok } else { Class::Failed };
-        record(actor, if cached { CACHED } else { "read" }, start_us, class, Call::Read { key: key.into() }, outcome);
+        record(actor, if cached { CACHED } else { "read" }, start_us, class, call, outcome);
         mod_revision
     }
 
     /// A create, or an update of what was read.
     async fn compare_and_set(&self, actor: &Actor, key: &str, expected: i64, value: String) {
-        let mut object = json!({
-            "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": key}, "data": {"value": value},
-        });
-        let (kind, method, path) = if expected == 0 {
-            ("create", Method::POST, collection())
-        } else {
-            object["metadata"]["resourceVersion"] = expected.to_string().into();
-            ("update", Method::PUT, format!("{}/{key}", collection()))
-        };
+        let (method, path, object) = compare_and_set(&collection(), key, expected, &value);
+        let kind = if expected == 0 { "create" } else { "update" };
         let start_us = actor.now_us();
         let sent = self.api.send(actor, method, &path, Some(&object)).await;
-        let class = class(&sent);
-        let outcome = match sent {
-            // A conflict does not tell the revision; what is not there has another one too.
-            Sent::Answer { code: 404 | 409, .. } => Outcome::Refused { revision: 0 },
-            other => written(other),
-        };
-        record(actor, kind, start_us, class, Call::CompareAndSet { key: key.into(), expected, value }, outcome);
+        record_write(actor, kind, start_us, Call::CompareAndSet { key: key.into(), expected, value }, sent);
     }
 
     /// A patch without a precondition.
@@ -94,33 +76,19 @@ impl Objects {
         let start_us = actor.now_us();
         let body = json!({"data": {"value": value}});
         let sent = self.api.send(actor, Method::PATCH, &format!("{}/{key}", collection()), Some(&body)).await;
-        let class = class(&sent);
-        record(actor, "patch", start_us, class, Call::Write { key: key.into(), value }, written(sent));
+        record_write(actor, "patch", start_us, Call::Write { key: key.into(), value }, sent);
     }
 
     async fn delete(&self, actor: &Actor, key: &str) {
         let start_us = actor.now_us();
         let sent = self.api.send(actor, Method::DELETE, &format!("{}/{key}", collection()), None).await;
-        let class = class(&sent);
-        record(actor, "delete", start_us, class, Call::Delete { key: key.into() }, written(sent));
+        record_write(actor, "delete", start_us, Call::Delete { key: key.into() }, sent);
     }
 }
 
-/// The outcome of a write.
-fn written(sent: Sent) -> Outcome {
-    let class = class(&sent);
-    match sent {
-        // A deletion's answer does not tell its revision.
-        Sent::Answer { code: 200..=299, body } => Outcome::Written { revision: revision(&body) },
-        other => {
-            let error = other.success().err().unwrap_or_default();
-            if class == Class::Unknown {
-                Outcome::Unknown { error }
-            } else {
-                Outcome::Failed { error }
-            }
-        }
-    }
+fn record_write(actor: &Actor, kind: &str, start_us: u64, call: Call, sent: Sent) {
+    let (class, outcome) = (class(&sent), outcome(&call, sent));
+    record(actor, kind, start_us, class, call, outcome);
 }
 
 fn record(actor: &Actor, kind: &str, start_us: u64, class: Class, call: Call, outcome: Outcome) {

@@ -2,7 +2,7 @@
 
 mod page;
 
-use keelstone_chaos_store::figures::FaultFigures;
+use keelstone_consistency::figures::FaultFigures;
 pub use page::page;
 
 use crate::Extra;

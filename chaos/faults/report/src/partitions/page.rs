@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{summary, Probe, Run};
-use crate::{
+use keelstone_consistency::report::{
     document,
     scale::{drawing, legend, mark, Time, TOP},
-    section, tables,
+    section,
 };
+
+use super::{summary, Probe, Run};
 
 const LANE: f64 = 9.0;
 const HEIGHT: f64 = 100.0;
@@ -18,7 +19,7 @@ pub fn page(runs: &[Run]) -> String {
     let time = Time { from_us: 0, to_us: all().map(|(sample, _)| sample.end_us).max().unwrap_or(0) + 1 };
     let highest_s = all().filter_map(|(_, staleness_us)| *staleness_us).max().unwrap_or(0) / 1_000_000 + 1;
     let (title, summary) = ("Three masters under partitions", summary(runs));
-    let mut body = format!("<h1>{title}</h1>{}", section(&summary.title, &tables::extra(&summary)));
+    let mut body = format!("<h1>{title}</h1>{}", summary.to_html());
     for run in runs {
         body += &section(&format!("{}: availability", run.system), &availability(run, time));
     }

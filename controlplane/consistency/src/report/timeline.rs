@@ -3,17 +3,16 @@
 
 use std::{collections::BTreeSet, fmt::Write};
 
-use keelstone_chaos_store::{
-    record::{Class, Line},
-    verdict::Check,
-    Verdict,
-};
 use serde_json::Value;
 
-use crate::{
+use super::{
     escape,
     scale::{drawing, legend, Time},
     section,
+};
+use crate::{
+    line::{Class, Line},
+    verdict::{Check, Verdict},
 };
 
 const LANE: f64 = 22.0;

@@ -1,12 +1,11 @@
 //! Tables.
 
-use keelstone_chaos_store::{
+use super::{escape, section, Extra};
+use crate::{
     figures::{FaultFigures, Summary},
-    record::{Line, SUITE},
-    Verdict,
+    line::{Line, SUITE},
+    verdict::Verdict,
 };
-
-use crate::{escape, section, Extra};
 
 fn ms(us: u64) -> String {
     format!("{} ms", us / 1_000)

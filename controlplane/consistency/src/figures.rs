@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::record::{Class, Line, NEMESIS};
+use crate::line::{Class, Line, NEMESIS};
 
 /// A gap that began during a fault may outlast it by so much and is still its own.
 const AFTERMATH_US: u64 = 10_000_000;
@@ -94,7 +94,9 @@ mod tests {
     use super::*;
 
     fn line(source: &str, start_us: u64, end_us: u64) -> Line {
-        crate::record::line(source, "kill", start_us, end_us)
+        let (class, writes) = if source == NEMESIS { (Class::Info, false) } else { (Class::Ok, true) };
+        let (source, host, kind, what) = (source.into(), String::new(), "kill".into(), serde_json::Value::Null);
+        Line { source, client: 0, host, start_us, end_us, kind, class, writes, what }
     }
 
     #[test]

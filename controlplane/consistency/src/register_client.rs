@@ -18,6 +18,12 @@ impl RegisterClient {
         Self { id, keys: keys.into_iter().collect(), writes: 0, known: BTreeMap::new() }
     }
 
+    /// Continues on other keys, which nobody has written yet.
+    pub fn move_to(&mut self, keys: impl IntoIterator<Item = String>) {
+        self.keys = keys.into_iter().collect();
+        self.known.clear();
+    }
+
     /// `below` draws a number below its argument. Every value is written once: it names the client and its write.
     pub fn next_call(&mut self, below: impl Fn(u64) -> u64) -> Call {
         let key = self.keys[below(self.keys.len() as u64) as usize].clone();

@@ -2,12 +2,11 @@
 
 use std::fmt::Write;
 
-use keelstone_chaos_store::{
+use super::scale::{drawing, legend, mark, Time, TOP};
+use crate::{
     figures::FaultFigures,
-    record::{Class, Line},
+    line::{Class, Line},
 };
-
-use crate::scale::{drawing, legend, mark, Time, TOP};
 
 const HEIGHT: f64 = 170.0;
 const BOTTOM: f64 = TOP + HEIGHT;

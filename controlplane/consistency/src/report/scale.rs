@@ -2,12 +2,11 @@
 
 use std::fmt::Write;
 
-use keelstone_chaos_store::{figures::FaultFigures, record::Line};
-
-use crate::escape;
+use super::escape;
+use crate::{figures::FaultFigures, line::Line};
 
 /// The drawing's units; it is scaled to the page.
-pub const WIDTH: f64 = 1_060.0;
+const WIDTH: f64 = 1_060.0;
 const LEFT: f64 = 44.0;
 /// Above the plot: names of faults, in so many rows.
 pub const TOP: f64 = 44.0;
