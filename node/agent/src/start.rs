@@ -185,7 +185,9 @@ impl Worker {
                 ("ErrImagePull", 2..) => "ImagePullBackOff",
                 (reason, _) => reason,
             };
-            remembered.start_error = Some((reason.to_owned(), message.clone()));
+            // As with a kubelet, only the event has this prefix.
+            let cause = message.strip_prefix("Error: ").unwrap_or(&message);
+            remembered.start_error = Some((reason.to_owned(), cause.to_owned()));
             let pause_s = error.pause_s(remembered.start_failures);
             remembered.retry_at_unix_s = self.shared.now_unix_s().saturating_add(pause_s);
             remembered.image = container.image.clone().unwrap_or_default();

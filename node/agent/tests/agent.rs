@@ -379,6 +379,8 @@ async fn what_a_container_needs_and_is_missing_is_told() {
     world.pod("needy", json!({"containers": [{"name": "main", "image": "i", "env": env}]}));
     let reason = || world.status("needy")["containerStatuses"][0]["state"]["waiting"]["reason"].clone();
     world.until("told", || reason() == "CreateContainerConfigError").await;
+    let waiting = &world.status("needy")["containerStatuses"][0]["state"]["waiting"];
+    assert_eq!(waiting["message"], "configmap \"settings\" not found");
     world.until("event", || world.events().contains(&"Failed: Error: configmap \"settings\" not found".into())).await;
     world.api.put("configmaps", json!({"metadata": {"name": "settings", "namespace": "default"}, "data": {"a": "1"}}));
     world.phase("needy", "Running").await;

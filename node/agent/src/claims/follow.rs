@@ -21,10 +21,13 @@ pub async fn follow_forever(shared: Arc<Shared>) {
     tokio::join!(biased; clean_up_forever(&shared), report_health_forever(&shared));
 }
 
-/// It polls, because a report also changes by expiring.
+/// It polls while there are claims, because a report also changes by expiring.
 async fn report_health_forever(shared: &Shared) {
     let mut known = Vec::new();
     loop {
+        if known.is_empty() && shared.claims.state().held.is_empty() {
+            shared.claims.newly_held.notified().await;
+        }
         tokio::time::sleep(Duration::from_secs(CSI_POLL_S)).await;
         if std::mem::replace(&mut known, shared.claims.all_health()) != known {
             shared.report_again(&shared.claims.pods());

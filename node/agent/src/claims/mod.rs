@@ -30,7 +30,7 @@ use keelstone_client::{Client, Object};
 use keelstone_env::Env;
 pub use pod_claims::is_claimed;
 use pod_claims::PodClaim;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     constants::DRIVER_RETURN_S_MAX, materials::MaterialError, objects::Objects, pod_resources::pb::DynamicResource,
@@ -47,6 +47,7 @@ pub struct Claims {
     /// By claim: calls for one are made one after another.
     turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
     saving: tokio::sync::Mutex<()>,
+    newly_held: Notify,
 }
 
 struct State {
@@ -81,6 +82,7 @@ impl Claims {
             state: Mutex::new(state),
             turns: Mutex::default(),
             saving: tokio::sync::Mutex::default(),
+            newly_held: Notify::new(),
         })
     }
 
@@ -212,6 +214,7 @@ impl Claims {
             held.pods.insert(pod.uid().to_owned());
             held.clone()
         };
+        self.newly_held.notify_one();
         self.save().await?;
         if held.is_fresh {
             return Ok(());

@@ -12,6 +12,8 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
     pub total_bytes: u64,
+    /// Reserved for huge pages, whether in use or not. It is neither free nor in the working set.
+    pub huge_pages_bytes: u64,
     free_bytes: u64,
     /// The pages of programs and of files.
     used_bytes: u64,
@@ -32,6 +34,7 @@ impl Memory {
         };
         Self {
             total_bytes: of("MemTotal"),
+            huge_pages_bytes: of("Hugetlb"),
             free_bytes: of("MemFree"),
             used_bytes: ["AnonPages", "Buffers", "Cached", "SwapCached"]
                 .map(of)
@@ -108,6 +111,8 @@ mod tests {
         let memory = Memory::parse(text);
         assert_eq!((memory.working_set_bytes(), memory.available_bytes()), (35 << 10, 60 << 10));
         assert_eq!(memory.swap_used_bytes, 5 << 10);
+        let with_huge_pages = Memory::parse(&format!("{text}Hugepagesize: 2 kB\nHugetlb: 4 kB\n"));
+        assert_eq!((with_huge_pages.huge_pages_bytes, with_huge_pages.available_bytes()), (4 << 10, 60 << 10));
     }
 
     #[test]

@@ -143,7 +143,8 @@ pub fn of(name: &str, node: &NodeDetails, files: &BTreeMap<String, Arc<PodFiles>
     let [own, of_images] = [node.own_disk, node.image_disk].map(|disk| file_system(&disk, disk.used(), at));
     let mut shown = resources(usage.booted_unix_s, &usage.usage, Some(&node.node), at);
     shown["nodeName"] = json!(name);
-    shown["memory"]["availableBytes"] = json!(usage.memory_total_bytes.saturating_sub(usage.usage.working_set_bytes));
+    let taken_bytes = usage.usage.working_set_bytes.saturating_add(usage.huge_pages_bytes);
+    shown["memory"]["availableBytes"] = json!(usage.memory_total_bytes.saturating_sub(taken_bytes));
     shown["swap"]["swapAvailableBytes"] = json!(usage.swap_free_bytes);
     shown["systemContainers"] = usage.system.iter().map(|system| container(node, system, at)).collect();
     shown["network"] = json!(network(&node.interfaces, node.uplink.as_deref(), at));
@@ -161,6 +162,15 @@ mod tests {
 
     use super::*;
     use crate::metrics::usage::NodeUsage;
+
+    #[test]
+    fn huge_pages_are_not_available_memory() {
+        let usage = Usage { working_set_bytes: 30, ..Usage::default() };
+        let usage =
+            Arc::new(NodeUsage { usage, memory_total_bytes: 100, huge_pages_bytes: 20, ..NodeUsage::default() });
+        let summary = of("n1", &NodeDetails { usage, ..NodeDetails::default() }, &BTreeMap::new(), &[]);
+        assert_eq!(summary["node"]["memory"]["availableBytes"], 50);
+    }
 
     proptest! {
         #[test]

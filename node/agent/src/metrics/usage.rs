@@ -64,6 +64,7 @@ pub struct NodeUsage {
     /// The agent's process, as `kubelet`, and all pods together, as `pods`.
     pub system: Vec<ContainerUsage>,
     pub memory_total_bytes: u64,
+    pub huge_pages_bytes: u64,
     pub swap_free_bytes: u64,
     pub cores: u64,
     pub pods: Vec<PodUsage>,
@@ -184,6 +185,7 @@ fn measured(
         cgroup: own_cgroup.to_owned(),
         system: system(pods_cgroup, booted.unwrap_or(0)),
         memory_total_bytes: memory.total_bytes,
+        huge_pages_bytes: memory.huge_pages_bytes,
         swap_free_bytes: memory.swap_free_bytes,
         cores: std::thread::available_parallelism().map_or(1, |n| n.get() as u64),
         pods: to_measure.into_iter().map(measured_pod).collect(),

@@ -82,13 +82,21 @@ impl Prober {
             if good >= self.probe.success_threshold.unwrap_or(1).max(1) {
                 self.tell(ProbeState::Success);
             } else if bad >= self.probe.failure_threshold.unwrap_or(3).max(1) {
-                self.tell(ProbeState::Failure);
-                // The container is ended for it; the next one has a probe of its own.
-                if self.kind != Kind::Readiness {
-                    return;
+                if self.kind == Kind::Readiness {
+                    self.tell(ProbeState::Failure);
+                } else if !self.has_exited().await {
+                    // The container is ended for it; the next one has a probe of its own.
+                    return self.tell(ProbeState::Failure);
                 }
             }
         }
+    }
+
+    /// A probe can fail because the container has exited since the last poll. Its exit code then decides what follows.
+    async fn has_exited(&self) -> bool {
+        let sandboxes = self.runtime.observe().await.unwrap_or_default();
+        let mut containers = sandboxes.iter().flat_map(|sandbox| &sandbox.containers);
+        containers.any(|container| container.id == self.target.container_id && container.exit_code().is_some())
     }
 
     /// Waits for `initialDelaySeconds` from the container's start. Containers that are older than the agent

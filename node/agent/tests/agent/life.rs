@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full};
-use keelstone_agent::runtime::HollowRuntime;
+use keelstone_agent::{runtime::HollowRuntime, Agent};
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::Env;
 use serde_json::{json, Value};
@@ -110,6 +110,27 @@ async fn a_silent_runtime_makes_the_node_not_ready_and_harms_nobody() {
     silent.store(false, Ordering::SeqCst);
     world.until("the node is ready again", || node_ready() == "True").await;
     assert_eq!(world.sandboxes(), before);
+}
+
+/// Such a container would get its `preStop` hook, and start again even if it had succeeded.
+#[tokio::test]
+async fn a_container_that_has_exited_is_not_stopped_for_its_probe() {
+    let (world, env) = (World::new(), Env::os());
+    let (runtime, mut config) = (Odd { network: true, ..odd(&world) }, world.config());
+    // The probe notices the exit before any poll does.
+    config.clock.observe_every = Duration::from_secs(3_600);
+    let stops = runtime.stops.clone();
+    let _agent = Agent::start(env.clone(), config, world.api.client(), Arc::new(runtime)).await.unwrap();
+    let server = env.net().bind("127.0.0.1:0").await.unwrap();
+    let socket = json!({"host": "127.0.0.1", "port": server.port()});
+    let probe = json!({"tcpSocket": socket, "periodSeconds": 1, "failureThreshold": 1});
+    world.pod("web", json!({"containers": [{"name": "main", "image": "i", "livenessProbe": probe}]}));
+    world.phase("web", "Running").await;
+    world.crash("web");
+    drop(server);
+    world.event("Unhealthy").await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert_eq!(stops.lock().unwrap().len(), 0, "{:?}", world.events());
 }
 
 /// The API as a node's own certificate sees it: a pod that does not exist is not one of the node's, so it is forbidden.
