@@ -6,7 +6,7 @@ use keelstone_machinery::{facts::Facts, meta};
 use regex::{Captures, Regex};
 use serde_json::{Map, Value};
 
-use crate::{plain::pattern_of, script::Answer};
+use crate::{generate::pointers, plain::pattern_of, program::Step, script::Answer, webhook};
 
 pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
 const WORDING: &str = "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.";
@@ -21,16 +21,18 @@ const DUPLICATES: &str = "An apply does not fail because the stored object has d
 const PRUNING: &str =
     "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
 const STATUS_CREATES: &str = "A write to the `status` of a Service that does not exist gets a 404.";
+const FINALIZERS: &str = "A write to `status` cannot add a finalizer that has no domain.";
 const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
 const METRICS: &str = "A write to an autoscaler in `autoscaling/v1` that does not change its spec keeps its metrics.";
 const ATOMIC: &str =
     "An update that only adds an empty map or list within an atomic field does not take over that field.";
 const INVALID_FIRST: &str = "An apply that is malformed and also conflicts gets a 400, not a 409.";
 const ONE_WARNING: &str = "A duplicate field in a JSON patch gets one warning, not two.";
+const WHOLE_KEYS: &str = "A strategic merge patch finds a list item by a merge key such as `port: 80.0`.";
 pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key.";
 
 /// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
-pub const INTENDED: [&str; 17] = [
+pub const INTENDED: [&str; 19] = [
     NO_500,
     WORDING,
     REVIEWS,
@@ -42,17 +44,19 @@ pub const INTENDED: [&str; 17] = [
     DUPLICATES,
     PRUNING,
     STATUS_CREATES,
+    FINALIZERS,
     GENERATION,
     METRICS,
     ATOMIC,
     INVALID_FIRST,
     ONE_WARNING,
+    WHOLE_KEYS,
     ORDER,
 ];
 
 /// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
-const FOUND_AFTER_CONFLICTS: [&str; 4] =
-    ["cannot unmarshal number", "parsing time", "quantities must match", "strict decoding error"];
+const FOUND_AFTER_CONFLICTS: [&str; 5] =
+    ["cannot unmarshal number", "intstr.IntOrString", "parsing time", "quantities must match", "strict decoding error"];
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
@@ -88,6 +92,9 @@ impl fmt::Display for Difference {
 
 /// The places in which our response differs from kube-apiserver's, the status code first.
 pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
+    if ours == theirs {
+        return Vec::new();
+    }
     let watched = events(ours).zip(events(theirs));
     let (mut ours, mut theirs) = (plain(ours), plain(theirs));
     if let Some((our_events, their_events)) = watched {
@@ -106,7 +113,7 @@ pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
         let both = [at("/code", ours.0, theirs.0), at("/body", ours.1, theirs.1)];
         return both.into_iter().filter(|difference| difference.ours != difference.theirs).collect();
     }
-    if !theirs.to_string().contains("\"message\":") && theirs["body"]["status"] == "Failure" {
+    if theirs["body"]["status"] == "Failure" && !theirs.to_string().contains("\"message\":") {
         [&mut ours, &mut theirs].into_iter().for_each(|answer| drop_wording(&mut answer["body"]));
         // One fault of an object is often reported at several places.
         let causes = |answer: &Value| answer["body"]["details"]["causes"].as_array().cloned().unwrap_or_default();
@@ -121,9 +128,12 @@ pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
 
 /// The intended difference that explains why the responses to a write differ, if it also makes the stored objects differ.
 /// `before` is the object as kube-apiserver last returned it.
-pub(crate) fn intended(title: &str, ours: &Answer, theirs: &Answer, before: &Value) -> Option<&'static str> {
+pub(crate) fn intended(step: &Step, ours: &Answer, theirs: &Answer, before: &Value) -> Option<&'static str> {
     let content = |object: &Value| {
         let mut object = value("", object).unwrap_or_default();
+        if is_custom(&object) {
+            webhook::convert(&mut object, "any/v1");
+        }
         (object["metadata"], object["status"]) = (Value::Null, Value::Null);
         object
     };
@@ -140,11 +150,21 @@ pub(crate) fn intended(title: &str, ours: &Answer, theirs: &Answer, before: &Val
     let is_unallocated = meta::kind(other) == "Service"
         && other["spec"]["type"] != "ExternalName"
         && other["spec"]["clusterIP"].is_null();
-    let lacks_service = title.ends_with(" status") && ours.code == 404 && mine["details"]["kind"] == "services";
+    let lacks_service = step.title.ends_with(" status") && ours.code == 404 && mine["details"]["kind"] == "services";
     let has_lost_metrics = other["apiVersion"] == "autoscaling/v1"
         && !before["spec"]["metrics"][1].is_null()
         && meta::generation(mine) == meta::generation(before);
+    let is_fractional_key = |pointer: &String| {
+        let is_key = pointer.ends_with("/port") || pointer.ends_with("/containerPort");
+        is_key && step.body.pointer(pointer).is_some_and(Value::is_f64)
+    };
+    let misses_item = step.title == "strategic patch" && pointers(&step.body).iter().any(is_fractional_key);
+    let is_finalizer =
+        |cause: &Value| cause["message"].as_str().is_some_and(|text| text.contains("standard finalizer"));
+    let refuses_finalizer = mine["details"]["causes"].as_array().is_some_and(|causes| causes.iter().all(is_finalizer));
     match theirs.code {
+        200 if step.title.ends_with(" status") && refuses_finalizer => Some(FINALIZERS),
+        200 | 422 if misses_item && has_port_twice(other) => Some(WHOLE_KEYS),
         201 if lacks_service && is_unallocated => Some(STATUS_CREATES),
         400 | 422 | 500 if lacks_service => Some(STATUS_CREATES),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
@@ -157,6 +177,22 @@ pub(crate) fn intended(title: &str, ours: &Answer, theirs: &Answer, before: &Val
         409 if ours.code == 400 && is_malformed(mine["message"].as_str()?) => Some(INVALID_FIRST),
         _ => None,
     }
+}
+
+/// True for an object with two ports of one number, and for a refusal because of duplicate ports.
+fn has_port_twice(answer: &Value) -> bool {
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let is_duplicate = |cause: &Value| {
+        cause["reason"] == "FieldValueDuplicate" && cause["field"].as_str().is_some_and(|at| at.contains(".ports["))
+    };
+    let repeats = |pointer: &String| {
+        let ports = answer.pointer(pointer).map(items).unwrap_or_default();
+        let numbers: BTreeSet<_> =
+            ports.iter().map(|one| one["port"].as_u64().or(one["containerPort"].as_u64())).collect();
+        numbers.len() < ports.len()
+    };
+    items(&answer["details"]["causes"]).iter().any(is_duplicate)
+        || pointers(answer).iter().filter(|pointer| pointer.ends_with("/ports")).any(repeats)
 }
 
 /// True if only in `theirs` an update owns an atomic field that has not changed. Go tells an empty map from none there.
@@ -248,6 +284,9 @@ fn without_extra_events(theirs: &[Value], ours: &[Value]) -> Vec<Value> {
 }
 
 fn text(text: &str) -> String {
+    if !text.contains(": ") {
+        return text.to_owned();
+    }
     // The lines after the first one show Go's own fields.
     let text = if text.contains("Forbidden: ") { text.lines().next().unwrap_or_default() } else { text };
     if let Some((what, errors)) = text.split_once("strict decoding error: ") {
@@ -272,7 +311,7 @@ fn value(key: &str, given: &Value) -> Option<Value> {
             let mut list: Vec<Value> = list.iter().map(|item| value(key, item).unwrap_or_default()).collect();
             if key == "managedFields" {
                 // Their order depends on the second in which each write came.
-                list.sort_by_key(|entry| {
+                list.sort_by_cached_key(|entry| {
                     ["manager", "operation", "apiVersion", "subresource"].map(|key| entry[key].to_string())
                 });
             } else if key == "causes" || key == "verbs" {
@@ -325,6 +364,7 @@ pub(crate) fn between(ours: &Value, theirs: &Value) -> Vec<Difference> {
 
 fn walk(ours: Option<&Value>, theirs: Option<&Value>, at: &str, out: &mut Vec<Difference>) {
     match (ours, theirs) {
+        _ if ours == theirs => {}
         (Some(Value::Object(a)), Some(Value::Object(b))) => {
             for key in a.keys().chain(b.keys()).collect::<BTreeSet<_>>() {
                 walk(a.get(key), b.get(key), &format!("{at}/{}", key.replace('~', "~0").replace('/', "~1")), out);
@@ -333,8 +373,7 @@ fn walk(ours: Option<&Value>, theirs: Option<&Value>, at: &str, out: &mut Vec<Di
         (Some(Value::Array(a)), Some(Value::Array(b))) if a.len() == b.len() => {
             (0..a.len()).for_each(|index| walk(a.get(index), b.get(index), &format!("{at}/{index}"), out));
         }
-        _ if ours != theirs => out.push(Difference { at: at.to_owned(), ours: ours.cloned(), theirs: theirs.cloned() }),
-        _ => {}
+        _ => out.push(Difference { at: at.to_owned(), ours: ours.cloned(), theirs: theirs.cloned() }),
     }
 }
 

@@ -90,14 +90,16 @@ impl Level for Pair<'_> {
                 // It is not known what kube-apiserver has stored.
                 return Ok(Verdict::Ended(alike::NO_500));
             }
-            if has_panicked && program.steps[codes.len()].body.to_string().contains("$setElementOrder/") {
+            let step = &program.steps[codes.len()];
+            if has_panicked && step.body.to_string().contains("$setElementOrder/") {
                 return Ok(Verdict::Ended(alike::ORDER));
             }
             let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code.to_string());
-            let before = ours.body.first().and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
+            let existing = ours.body.first().filter(|_| ours.code != 201);
+            let before = existing.and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
             if let Some(sentence) =
-                (!differences.is_empty()).then(|| alike::intended(&case.title, &ours, &theirs, before)).flatten()
+                (!differences.is_empty()).then(|| alike::intended(step, &ours, &theirs, before)).flatten()
             {
                 return Ok(Verdict::Ended(sentence));
             }

@@ -29,6 +29,11 @@ static RULES: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
     .map(|(pattern, plain)| (pattern_of(pattern), plain))
 });
 static TIME: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z"));
+/// Most texts have nothing to mask, and one search finds that out.
+static ANY: LazyLock<Regex> = LazyLock::new(|| {
+    let patterns: Vec<&str> = RULES.iter().map(|(pattern, _)| pattern).chain([&*TIME]).map(Regex::as_str).collect();
+    pattern_of(&patterns.join("|"))
+});
 
 #[allow(clippy::expect_used, reason = "the patterns are constants, which every recorded test uses")]
 pub(crate) fn pattern_of(text: &str) -> Regex {
@@ -74,13 +79,17 @@ impl Plain<'_> {
                         *name = format!("{prefix}<random>");
                     }
                 }
-                map.into_iter().map(|(key, item)| (key.clone(), self.value(&key, item))).collect()
+                map.iter_mut().for_each(|(key, item)| *item = self.value(key, item.take()));
+                map.into()
             }
             other => other,
         }
     }
 
     fn text(&self, text: &str) -> String {
+        if !ANY.is_match(text) {
+            return text.to_owned();
+        }
         let is_own =
             |time: &str| meta::parse_rfc3339(time).is_some_and(|(at, _)| at.abs_diff(self.now_unix_s) < OWN_TIME_MAX_S);
         let time = |found: &Captures| if is_own(&found[0]) { "<time>".to_owned() } else { found[0].to_owned() };

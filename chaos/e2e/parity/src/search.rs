@@ -13,6 +13,8 @@ use crate::{
 const PROGRESS_EVERY: u64 = 50;
 /// The summary names this many of the programs that ended early for one reason.
 const SEEDS_NAMED_MAX: usize = 10;
+/// A run in which a request timed out says nothing. After this many of one program, the search fails.
+const VOID_RUNS_MAX: usize = 3;
 
 pub struct Search {
     out: PathBuf,
@@ -40,7 +42,7 @@ impl Search {
     pub async fn check<L: Level>(&mut self, level: &L, seeds: impl Iterator<Item = u64>) -> io::Result<()> {
         let name = |seed: u64| format!("seed-{seed}");
         let check = |seed| async move {
-            let verdict = level.check(&L::program(seed), &name(seed)).await;
+            let verdict = until_valid(seed, async || level.check(&L::program(seed), &name(seed)).await).await;
             verdict.map(|verdict| (seed, verdict)).map_err(|error| io::Error::other(format!("seed {seed}: {error}")))
         };
         let mut verdicts = stream::iter(seeds).map(check).buffer_unordered(self.jobs);
@@ -96,5 +98,42 @@ impl Search {
         let differences: String = found.differences.iter().map(|difference| format!("{difference}\n")).collect();
         fs::write(path.with_extension(L::EXTENSION), &found.recorded)?;
         fs::write(path.with_extension("txt"), format!("{}\n{differences}", found.signature))
+    }
+}
+
+async fn until_valid<T>(seed: u64, run: impl AsyncFn() -> io::Result<T>) -> io::Result<T> {
+    for _ in 1..VOID_RUNS_MAX {
+        match run().await {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => println!("seed {seed} runs again: {error}"),
+            outcome => return outcome,
+        }
+    }
+    run().await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures::executor::block_on;
+    use keelstone_client::ClientError;
+    use keelstone_machinery::status::ApiStatus;
+
+    use super::*;
+    use crate::steps::failure;
+
+    #[test]
+    fn only_a_timeout_repeats_a_program_and_not_for_ever() {
+        let succeeds_after = |failures: usize, status: ApiStatus| {
+            let runs = Cell::new(0);
+            let run = async || match runs.replace(runs.get() + 1) < failures {
+                true => Err(failure(ClientError::Status(status.clone()))),
+                false => Ok(()),
+            };
+            block_on(until_valid(1, run)).is_ok()
+        };
+        assert!(succeeds_after(VOID_RUNS_MAX - 1, ApiStatus::timeout("slow", 1)));
+        assert!(!succeeds_after(VOID_RUNS_MAX, ApiStatus::timeout("slow", 1)));
+        assert!(!succeeds_after(1, ApiStatus::internal("broken")));
     }
 }

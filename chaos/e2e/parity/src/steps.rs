@@ -70,6 +70,12 @@ pub(crate) fn refusal(sent: ClientResult<()>, is_eviction: bool) -> Result<Optio
     }
 }
 
+/// A timeout or an overload becomes [`io::ErrorKind::TimedOut`], after which the program is run again.
+pub(crate) fn failure(error: ClientError) -> io::Error {
+    let is_slow = matches!(error.code(), 429 | 504) || error.to_string().contains("timed out");
+    io::Error::new(if is_slow { io::ErrorKind::TimedOut } else { io::ErrorKind::Other }, error)
+}
+
 /// Any number picks an item, unless there is none.
 pub(crate) fn picked<T>(all: impl Iterator<Item = T>, pick: usize) -> Option<T> {
     let all: Vec<T> = all.collect();

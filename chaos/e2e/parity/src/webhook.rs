@@ -74,7 +74,7 @@ async fn serve(request: Request<Incoming>) -> io::Result<Response<Full<Bytes>>> 
     response.body(review.to_string().into()).map_err(io::Error::other)
 }
 
-fn convert(object: &mut Value, api_version: &str) {
+pub(crate) fn convert(object: &mut Value, api_version: &str) {
     if object["apiVersion"] == api_version {
         return;
     }

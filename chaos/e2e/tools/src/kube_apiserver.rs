@@ -93,12 +93,12 @@ impl Servers {
         ports: [u16; 3],
         flags: &[String],
     ) -> Outcome<Self> {
-        Self::launch(kube_apiserver, etcd, directory, pki, ports, &[&[NO_ENDPOINTS.into()], flags].concat())
+        Self::launch(kube_apiserver, (etcd, &[]), directory, pki, ports, &[&[NO_ENDPOINTS.into()], flags].concat())
     }
 
     fn launch(
         kube_apiserver: &Path,
-        etcd: &Path,
+        (etcd, store_flags): (&Path, &[String]),
         directory: &Path,
         pki: &Path,
         ports: [u16; 3],
@@ -109,6 +109,7 @@ impl Servers {
         let [client_url, peer_url] = etcd_ports.map(|port| format!("http://{LOOPBACK}:{port}"));
         let mut store = etcd_flags("m1", &directory.join("etcd"), &client_url, &peer_url, &[format!("m1={peer_url}")]);
         store.push("--log-level=error".into());
+        store.extend_from_slice(store_flags);
         let mut server = server_flags(LOOPBACK, &[client_url], pki);
         server.extend([format!("--bind-address={LOOPBACK}"), format!("--secure-port={port}")]);
         server.extend_from_slice(flags);
@@ -179,7 +180,9 @@ impl Disposable {
         let token = shell(&["openssl", "rand", "-hex", "16"])?.trim().to_owned();
         fs::write(path.join("tokens"), format!("{token},kubernetes-admin,1,system:masters\n"))?;
         let own = [file_flag("cert-dir", path), file_flag("token-auth-file", &path.join("tokens"))];
-        let servers = Servers::launch(server, etcd, path, path, ports, &[&own, flags].concat())?;
+        // The data is discarded, and on a busy disk a sync can take longer than a server waits for its write.
+        let servers =
+            Servers::launch(server, (etcd, &["--unsafe-no-fsync".into()]), path, path, ports, &[&own, flags].concat())?;
         let mut disposable = Self { controllers: None, servers, token, directory };
         disposable.wait_for("/readyz").await?;
         Ok(disposable)

@@ -85,7 +85,7 @@ impl Level for Clusters {
 
     async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         let namespace = self.runs.name(name);
-        self.compare(program, &namespace).await.map_err(io::Error::other)
+        self.compare(program, &namespace).await.map_err(steps::failure)
     }
 
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {

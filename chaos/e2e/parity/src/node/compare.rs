@@ -58,7 +58,7 @@ impl Nodes {
         let mut rest = Rest::new(&PACE);
         loop {
             rest.pause().await;
-            let states: [State; 2] = try_join(ours.state(), theirs.state()).await.map_err(io::Error::other)?.into();
+            let states: [State; 2] = try_join(ours.state(), theirs.state()).await.map_err(steps::failure)?.into();
             let seen = rest.see((!states.iter().any(State::is_busy)).then(|| states.clone()));
             if seen != Seen::NothingToCompare {
                 let [ours, theirs] = &states;
@@ -100,7 +100,7 @@ impl Level for Nodes {
         let begin = |node| Run::begin(&self.cluster, node, program, &name);
         let mut runs: [Run<'_>; 2] = match try_join(begin(OUR_NODE), begin(THEIR_NODE)).await {
             Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
-            runs => runs.map_err(io::Error::other)?.into(),
+            runs => runs.map_err(steps::failure)?.into(),
         };
         let mut taken = 0;
         let ([_, theirs], differences) = loop {
@@ -112,7 +112,7 @@ impl Level for Nodes {
             try_join(ours.take(step, &states[0]), theirs.take(step, &states[1])).await?;
             taken += 1;
         };
-        try_join(runs[0].end(), runs[1].end()).await.map_err(io::Error::other)?;
+        try_join(runs[0].end(), runs[1].end()).await.map_err(steps::failure)?;
         let Some(first) = differences.first() else {
             let reasons = theirs.events.iter().filter_map(|event| event.split(' ').nth(1));
             return Ok(Verdict::Same(reasons.chain(theirs.pod["status"]["phase"].as_str()).map(Into::into).collect()));

@@ -32,7 +32,7 @@ pub(super) fn program(seed: u64) -> Program {
     templates.extend(random.random_bool(0.5).then_some(&CATALOG.last));
     let steps: Vec<Value> = templates.into_iter().map(|template| sample(random, template, Extent::Whole)).collect();
     let steps = serde_json::from_value(json!(steps)).expect("each template is a step");
-    Program { spec, steps }.without_dangling_mounts().without_empty_amounts()
+    Program { spec, steps }.without_dangling_mounts()
 }
 
 #[cfg(test)]

@@ -56,17 +56,4 @@ impl Program {
         }
         self
     }
-
-    /// Removes `requests: {}` and `limits: {}`. Both nodes use Keelstone's API server, which stores them; a kubelet
-    /// never gets them from kube-apiserver, and reports other resources if it does.
-    pub(super) fn without_empty_amounts(mut self) -> Self {
-        for (field, _) in CONTAINERS {
-            for container in items_mut(self.spec.get_mut(field)) {
-                if let Some(Value::Object(resources)) = container.get_mut("resources") {
-                    resources.retain(|_, amounts| amounts.as_object().is_some_and(|amounts| !amounts.is_empty()));
-                }
-            }
-        }
-        self
-    }
 }

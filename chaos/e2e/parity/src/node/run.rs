@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     program::NAMESPACE,
-    steps::{picked, refusal},
+    steps::{failure, picked, refusal},
 };
 
 const POD: &str = "p";
@@ -103,7 +103,7 @@ impl<'a> Run<'a> {
             Step::Patch(patch) => pods.patch(POD, &Patch::Merge(patch.clone()), &options).await.map(drop),
             Step::Delete => pods.delete(POD, &DeleteOptions::default()).await.map(drop),
         };
-        self.refusal = refusal(sent, false).map_err(io::Error::other)?;
+        self.refusal = refusal(sent, false).map_err(failure)?;
         Ok(())
     }
 

@@ -17,9 +17,11 @@ const REASON: &str = "A failed pod's conditions `Ready`, `ContainersReady` and `
 const NO_LIMIT: &str =
     "A pod without a memory limit does not report 8 EiB in `status.resources`, as with a kubelet on cgroup v1.";
 const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated amounts in `status.resources`.";
+const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has from its pod's limit.";
+const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 4] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES];
+pub const INTENDED: [&str; 6] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES, CPU_WEIGHT, CPU_SUM];
 
 /// What differs between any two runs, and what stands for it.
 static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
@@ -81,7 +83,40 @@ impl State {
                 }
             }
         }
+        if self.events.contains("Normal ResizeCompleted") {
+            theirs.mend_resize(ours);
+        }
         theirs
+    }
+
+    /// Takes our values for [`CPU_WEIGHT`] and [`CPU_SUM`].
+    fn mend_resize(&mut self, ours: &Self) {
+        let copy = |to: &mut Value, from: &Value, pointer: &str| {
+            if let Some((to, from)) = to.pointer_mut(pointer).zip(from.pointer(pointer)) {
+                to.clone_from(from);
+            }
+        };
+        let spec = &ours.pod["spec"];
+        if !has_limit(spec, "cpu") {
+            return copy(&mut self.pod, &ours.pod, "/status/resources/limits/cpu");
+        }
+        for (field, statuses) in CONTAINERS {
+            for container in items(&spec[field]).filter(|one| one["resources"]["requests"]["cpu"].is_null()) {
+                let name = container["name"].as_str().unwrap_or_default();
+                let Some((view, our_view)) = self.views.get_mut(name).zip(ours.views.get(name)) else { continue };
+                let is_least = |(file, least): &(&str, &str)| view["cgroups"]["container"][file] == *least;
+                let Some((file, _)) = [("cpu.shares", "2"), ("cpu.weight", "1")].into_iter().find(is_least) else {
+                    continue;
+                };
+                copy(view, our_view, &format!("/cgroups/container/{file}"));
+                let all = items_mut(self.pod["status"].get_mut(statuses)).zip(items(&ours.pod["status"][statuses]));
+                for (status, own) in all.filter(|(status, _)| status["name"] == name) {
+                    if let Some(cpu) = own.pointer("/resources/requests/cpu") {
+                        status["resources"]["requests"]["cpu"] = cpu.clone();
+                    }
+                }
+            }
+        }
     }
 
     pub fn to_value(&self) -> Value {
@@ -116,7 +151,7 @@ impl State {
                 remove(condition, "/message");
             }
         }
-        if status["phase"] != "Pending" && !has_memory_limit(&self.pod["spec"]) {
+        if status["phase"] != "Pending" && !has_limit(&self.pod["spec"], "memory") {
             remove(&mut status, "/resources/limits/memory");
             if status["resources"]["limits"] == json!({}) {
                 remove(&mut status, "/resources/limits");
@@ -139,8 +174,8 @@ impl State {
     }
 }
 
-fn has_memory_limit(spec: &Value) -> bool {
-    let has_one = |owner: &Value| owner["resources"]["limits"]["memory"].is_string();
+fn has_limit(spec: &Value, resource: &str) -> bool {
+    let has_one = |owner: &Value| owner["resources"]["limits"][resource].is_string();
     has_one(spec) || CONTAINERS.iter().flat_map(|(field, _)| items(&spec[field])).all(has_one)
 }
 
@@ -183,6 +218,26 @@ mod tests {
         assert!(is_same("Failed", &all, &some));
         assert!(!is_same("Running", &all, &some) && !is_same("Failed", &some, &all));
         assert!(!is_same("Failed", &all, &json!({"memory": "2Mi"})));
+    }
+
+    #[test]
+    fn only_a_resize_excuses_a_lost_weight_and_an_old_sum() {
+        let is_same = |event: &str, spec: &Value, both: [(&str, &str); 2]| {
+            let [ours, theirs] = both.map(|(shares, sum)| State {
+                pod: json!({"spec": spec, "status": {"resources": {"limits": {"cpu": sum}}}}),
+                events: [event.to_owned()].into(),
+                views: [("a".into(), json!({"cgroups": {"container": {"cpu.shares": shares}}}))].into(),
+                refusal: None,
+            });
+            ours.to_value() == theirs.completed_by(&ours).to_value()
+        };
+        let unlimited = json!({"containers": [{"name": "a"}]});
+        let limited = json!({"containers": [{"name": "a"}], "resources": {"limits": {"cpu": "1"}}});
+        let (resized, weight, sum) = ("Normal ResizeCompleted", [("204", "1"), ("2", "1")], [("2", "2"), ("2", "1")]);
+        assert!(is_same(resized, &limited, weight) && is_same(resized, &unlimited, sum));
+        assert!(!is_same(resized, &unlimited, weight) && !is_same(resized, &limited, sum));
+        assert!(!is_same("Normal Started a", &limited, weight) && !is_same("Normal Started a", &unlimited, sum));
+        assert!(!is_same(resized, &limited, [("204", "1"), ("3", "1")]));
     }
 
     #[test]
