@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{facts::ListType, field::Step};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::{
-    embedded,
+    embedded, lists,
     schema::{Additional, Schema},
 };
 
@@ -64,7 +64,6 @@ fn key(list: &Schema, item: &Value) -> Option<String> {
         return (!item.is_null()).then(|| item.to_string());
     }
     let (item, fields) = (item.as_object()?, &list.items.as_ref()?.properties);
-    let key = |name: &String| Some((name.clone(), item.get(name).or(fields.get(name)?.default.as_ref())?.clone()));
-    let keys: Map<String, Value> = list.keys.iter().filter_map(key).collect();
+    let keys = lists::keys_by(list, |name| item.get(name).or(fields.get(name)?.default.as_ref()));
     (!keys.is_empty()).then(|| Value::Object(keys).to_string())
 }

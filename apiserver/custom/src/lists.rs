@@ -44,8 +44,12 @@ pub fn check(schema: &Schema, value: &Value, at: &Path, causes: &mut Causes) {
 
 /// The key fields that tell an item of a list from the others.
 pub fn keys(schema: &Schema, item: &Value) -> Value {
-    let key = |name: &String| Some((name.clone(), item.get(name)?.clone()));
-    Value::Object(schema.keys.iter().filter_map(key).collect::<Map<_, _>>())
+    keys_by(schema, |name| item.get(name)).into()
+}
+
+/// The key fields for which `field` has a value.
+pub(crate) fn keys_by<'a>(schema: &Schema, field: impl Fn(&str) -> Option<&'a Value>) -> Map<String, Value> {
+    schema.keys.iter().filter_map(|name| Some((name.clone(), field(name)?.clone()))).collect()
 }
 
 fn twice(items: &[Value], at: &Path, causes: &mut Causes) {

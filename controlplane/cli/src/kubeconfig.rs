@@ -28,6 +28,16 @@ pub struct KubeconfigArguments {
     pub context: Option<String>,
 }
 
+impl KubeconfigArguments {
+    /// These arguments for a suggested command. The path is absolute, because the command may run in another directory.
+    pub fn words(&self) -> std::io::Result<Vec<String>> {
+        let path = self.kubeconfig.as_ref().map(std::path::absolute).transpose()?;
+        let given =
+            [("--kubeconfig", path.map(|path| path.display().to_string())), ("--context", self.context.clone())];
+        Ok(given.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?])).flatten().collect())
+    }
+}
+
 /// One context of a kubeconfig.
 #[derive(Debug)]
 pub struct UserConfig {

@@ -11,7 +11,7 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::Request;
-use crate::Lister;
+use crate::{authz::node::references::items, Lister};
 
 /// # Errors
 /// 403 if the node does not exist, lacks a feature that the resize needs, does not run Linux, or is too small.
@@ -49,11 +49,11 @@ fn missing_features(old: &Value, new: &Value, status: &Value) -> Vec<&'static st
         let read = |of: &Value| ["requests", "limits"].map(|list| amounts::read(&of["resources"][list]));
         read(old) != read(new)
     };
-    let mut init = items(&old["initContainers"]).zip(items(&new["initContainers"]));
+    let mut init = items(old, "/initContainers").zip(items(new, "/initContainers"));
     let resizes_init = init.any(|(old, new)| old["restartPolicy"] != "Always" && differ(old, new));
     let version = status["nodeInfo"]["kubeletVersion"].as_str().unwrap_or_default();
     let has =
-        |feature| node_features::has(version, items(&status["declaredFeatures"]).filter_map(Value::as_str), feature);
+        |feature| node_features::has(version, items(status, "/declaredFeatures").filter_map(Value::as_str), feature);
     let features = [(POD_LEVEL_RESIZE, differ(old, new)), (INIT_CONTAINER_RESIZE, resizes_init)];
     features.into_iter().filter_map(|(feature, is_needed)| (is_needed && !has(feature)).then_some(feature)).collect()
 }
@@ -67,8 +67,4 @@ fn lacking_resources(pod: &Value, node: &Value) -> Vec<String> {
         (wanted > there).then(|| format!("{name}, requested: {wanted}, allocatable: {there}"))
     };
     [lacking("cpu", Quantity::milli), lacking("memory", Quantity::units)].into_iter().flatten().collect()
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }

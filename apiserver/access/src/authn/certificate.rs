@@ -26,8 +26,7 @@ impl CertificateDetails {
             [one] => one.as_str().ok().filter(|uid| !uid.is_empty()).ok_or("its UID is empty or no text")?,
             _ => return Err(format!("it has {} UIDs", uids.len())),
         };
-        let digest: String = Sha256::digest(der).iter().map(|byte| format!("{byte:02x}")).collect();
-        Ok(Self { uid: uid.to_owned(), credential_id: format!("X509SHA256={digest}") })
+        Ok(Self { uid: uid.to_owned(), credential_id: format!("X509SHA256={:x}", Sha256::digest(der)) })
     }
 
     /// Completes the user of this certificate.

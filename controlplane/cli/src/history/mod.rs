@@ -40,10 +40,7 @@ impl Common {
         let servers = Servers::connect(&self.kubeconfig).await?;
         let namespace = self.namespace.clone().unwrap_or_else(|| servers.namespace().unwrap_or("default").to_owned());
         let each = servers.each.into_iter().map(|server| Arc::new(server) as Arc<dyn Transport>).collect();
-        let KubeconfigArguments { kubeconfig, context } = &self.kubeconfig;
-        let given =
-            [("kubeconfig", kubeconfig.as_ref().map(|path| path.display().to_string())), ("context", context.clone())];
-        let flags = given.into_iter().filter_map(|(flag, value)| Some(format!(" --{flag} {}", show::quoted(&value?))));
+        let flags = self.kubeconfig.words()?.into_iter().map(|word| format!(" {}", show::quoted(&word)));
         Ok(Session {
             cluster: Cluster::new(&Env::os(), servers.any, each),
             namespace,

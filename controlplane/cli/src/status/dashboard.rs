@@ -29,7 +29,7 @@ pub struct DashboardArguments {
 
 pub async fn run(arguments: DashboardArguments) -> Result<(), Failure> {
     let (servers, port) = (Servers::connect(&arguments.cluster).await?, arguments.port);
-    let context = Context { servers, flags: flags(&arguments.cluster)? };
+    let context = Context { servers, flags: arguments.cluster.words()? };
     let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(context)).await;
     let dashboard =
         dashboard.map_err(|error| Failure::Usage(format!("port {port}: {error}; choose another with --port")))?;
@@ -56,13 +56,6 @@ fn open(url: &str) -> std::io::Result<NamedTempFile> {
     keelstone_env::private::with_usual_umask(|| command.spawn())
         .map_err(|error| std::io::Error::other(format!("{browser}: {error}")))?;
     Ok(page)
-}
-
-/// The path is absolute, because a suggested command is pasted into another terminal.
-fn flags(KubeconfigArguments { kubeconfig, context }: &KubeconfigArguments) -> std::io::Result<Vec<String>> {
-    let path = kubeconfig.as_ref().map(std::path::absolute).transpose()?;
-    let given = [("--kubeconfig", path.map(|path| path.display().to_string())), ("--context", context.clone())];
-    Ok(given.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?])).flatten().collect())
 }
 
 struct Context {

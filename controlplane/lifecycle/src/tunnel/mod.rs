@@ -41,8 +41,11 @@ const FAILED: u8 = 2;
 /// machine.
 fn owner_of(plan: &Plan, address: IpAddr) -> Option<&str> {
     let is_of_master = plan.masters.iter().any(|master| master.address == address);
+    // This runs for each worker at each dial, and only a second range, for IPv6, has to be computed.
     let has_it = |worker: &&Worker| {
-        worker.machine.address == address || plan.pod_cidrs(worker).iter().any(|range| range.contains(&address))
+        worker.machine.address == address
+            || worker.pod_cidr.contains(&address)
+            || address.is_ipv6() && plan.pod_cidrs(worker).iter().any(|range| range.contains(&address))
     };
     plan.nodes.iter().find(has_it).filter(|_| !is_of_master).map(|worker| worker.machine.name.as_str())
 }
