@@ -478,10 +478,16 @@ e2e-envtest: deps-build
 	@chaos/e2e/envtest/run test $(BIN)/keelstone $(DIR)/envtest
 
 ## Run `keelstone test` on an example operator and three public ones (Go)
-## Options: PARTS="guide bugs correct public"
+## Options: PARTS="guide bugs correct public"; PARTS=overload runs 500 plans
 e2e-operator-test: build-e2e
 	@$(call programs,keelstone)
 	@chaos/e2e/operator-test/run $(BIN)/keelstone $(DIR)/operator-test $(PARTS)
+
+## Run `keelstone test` on a kubebuilder project, kopf and an image (root, Go)
+## Options: PARTS="kubebuilder kopf image" BUDGET=3m (for each search)
+e2e-operator-shipped: deps
+	@$(call programs,keelstone)
+	@chaos/e2e/operator-test/shipped $(BIN)/keelstone $(DIR)/operator-shipped $(PARTS)
 
 ## Check histories with Porcupine and run docs/guides/consistency.md (root, Go)
 e2e-consistency: deps build-chaos

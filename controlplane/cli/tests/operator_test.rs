@@ -11,7 +11,7 @@ use nix::{
     unistd::Pid,
 };
 
-/// Makes two ConfigMaps, but only if the first is missing. The file `hold` delays the second. It fails if it has a route.
+/// Makes two ConfigMaps, but only if the first is missing. A file `hold` that is not empty delays the second. It fails if it has a route.
 const OPERATOR: &str = r#"
 [ -z "$(ip route)" ] || exit
 api="https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/default/configmaps"
@@ -19,9 +19,54 @@ create() {
     curl -sf --noproxy '*' --cacert /var/run/secrets/kubernetes.io/serviceaccount/ca.crt "$api" \
         -H 'Content-Type: application/json' -d '{"metadata": {"name": "'$1'"}}'
 }
-create first && { while [ -e hold ]; do sleep 0.1; done; create second; }
+create first && { while grep -qs . hold; do sleep 0.1; done; create second; }
 tail -f "$PWD/operator.sh" >/dev/null
 "#;
+
+/// Works only at its start, like an operator whose resync is far away. It exits unless it is started as [`CHART`] says.
+const SHIPPED_OPERATOR: &str = r#"
+set -eux
+[ "$*" = "--verbose --in=shop" ] && [ "$(cat /etc/shop/color)" = blue ] && [ -s /tmp/serving/tls.key ] || exit
+for file in /tmp/earlier-$POD_NAMESPACE-copy earlier; do [ ! -e $file ] && touch $file || exit; done
+api=https://kubernetes.default.svc/api/v1/namespaces/$POD_NAMESPACE/configmaps
+call() { curl -sf --cacert /var/run/secrets/kubernetes.io/serviceaccount/ca.crt -H 'Content-Type: application/json' "$@"; }
+create() { call "$api" -d '{"metadata": {"name": "'$1'"}}' || true; }
+create started
+if call "$api/wanted"; then create first && create second; fi
+exec sleep 999
+"#;
+
+const CHART: &str = "
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: operator, namespace: shop}
+spec:
+  selector: {matchLabels: {app: operator}}
+  template:
+    metadata: {labels: {app: operator}}
+    spec:
+      containers:
+      - name: operator
+        image: operator
+        command: [/operator, --verbose]
+        args: [--in=$(POD_NAMESPACE)]
+        env: [{name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
+        volumeMounts: [{name: settings, mountPath: /etc/shop/color, subPath: color}, {name: tls, mountPath: /tmp/serving}]
+      volumes: [{name: settings, configMap: {name: settings}}, {name: tls, secret: {secretName: tls}}]
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: shop}, data: {color: blue}}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {name: serving, namespace: shop}
+spec: {secretName: tls, dnsNames: [operator.shop.svc]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: operator, namespace: shop}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin}
+subjects: [{kind: ServiceAccount, name: default, namespace: shop}]
+";
 
 fn lacks_namespaces() -> bool {
     let works = Command::new("unshare")
@@ -48,14 +93,23 @@ fn command(folder: &Path, arguments: &[&str]) -> Command {
     command
 }
 
+/// The exit code and the output of a test with one fault at the operator's first new ConfigMap in this step.
+fn replay(folder: &Path, kind: &str, step: usize) -> (Option<i32>, String) {
+    let plan = format!("[{{kind: {kind}, at: {{step: {step}, verb: create, resource: configmaps, nth: 1}}}}]");
+    fs::write(folder.join("plan.yaml"), plan).unwrap();
+    let output = command(folder, &["--replay", "plan.yaml"]).output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
 fn page(folder: &Path) -> String {
     fs::read_to_string(folder.join("keelstone-test-results/report.html")).unwrap()
 }
 
-/// A file in /proc of each process of a test. They have its folder as theirs.
+/// A file in /proc of each process of a test. They run in its directory, or in their own view of it.
 fn process_files(folder: &Path, file: &str) -> Vec<(Pid, String)> {
     let all = fs::read_dir("/proc").unwrap().flatten().map(|process| process.path());
-    let own = all.filter(|process| fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd == folder));
+    let own =
+        all.filter(|process| fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd.file_name() == folder.file_name()));
     let pid = |process: &Path| process.file_name()?.to_str()?.parse().ok().map(Pid::from_raw);
     own.filter_map(|process| Some((pid(&process)?, fs::read_to_string(process.join(file)).ok()?))).collect()
 }
@@ -77,14 +131,8 @@ fn a_fault_is_replayed_and_reported() {
     }
     let folder =
         folder("[sh, operator.sh]", "timeout: 10s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'second')");
-    fs::write(
-        folder.path().join("plan.yaml"),
-        "[{kind: kill, at: {step: 0, verb: create, resource: configmaps, nth: 1}}]",
-    )
-    .unwrap();
-    let output = command(folder.path(), &["--replay", "plan.yaml"]).output().unwrap();
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.code() == Some(1) && said.contains("timed out"), "{said}");
+    let (code, said) = replay(folder.path(), "kill", 0);
+    assert!(code == Some(1) && said.contains("timed out"), "{said}");
     for report in ["report.html", "junit.xml"] {
         assert!(fs::read_to_string(folder.path().join("keelstone-test-results").join(report))
             .unwrap()
@@ -96,6 +144,40 @@ fn a_fault_is_replayed_and_reported() {
 }
 
 #[test]
+fn an_operator_runs_as_its_deployment_says_and_restarts_without_its_files() {
+    if lacks_namespaces() {
+        return;
+    }
+    let wanted = "{apiVersion: v1, kind: ConfigMap, metadata: {name: wanted, namespace: shop}}";
+    let wait = "size(pods) == 0 && configmaps.exists(c, c.metadata.name == 'second')";
+    let rest = format!("manifests: [chart.yaml]\nrest: 2s\nsteps:\n- apply: {wanted}\n- wait: {wait}");
+    let folder = folder("[sh, operator.sh], deployment: operator, restartWhenIdle: true", &rest);
+    fs::write(folder.path().join("operator.sh"), SHIPPED_OPERATOR).unwrap();
+    fs::write(folder.path().join("chart.yaml"), CHART).unwrap();
+    let (code, said) = replay(folder.path(), "kill", 1);
+    assert!(code == Some(0) && said.contains("1/1 ok") && !folder.path().join("earlier").exists(), "{said}");
+
+    fs::write(folder.path().join("chart.yaml"), CHART.replace("secretName: tls}}", "secretName: absent}}")).unwrap();
+    let (code, said) = replay(folder.path(), "kill", 1);
+    assert!(code == Some(2) && said.contains(r#"secret "absent" not found"#), "{said}");
+}
+
+#[test]
+fn the_users_command_checks_a_server_outside_the_cluster() {
+    if lacks_namespaces() {
+        return;
+    }
+    let server = "command: [python3, -m, http.server, '8000', --bind, 127.0.0.1, --directory, /run/outside]";
+    let check = "check: [sh, -c, 'grep -q first && { cat /run/outside/done || ! echo not done >&2; }']";
+    let folder =
+        folder("[sh, operator.sh]", &format!("outside: {{{server}, ports: [8000], {check}}}\ntimeout: 10s\nsteps: []"));
+    let operator = OPERATOR.replace("create second", "curl -sf http://localhost:8000 -o /run/outside/done");
+    fs::write(folder.path().join("operator.sh"), operator).unwrap();
+    let (code, said) = replay(folder.path(), "kill", 0);
+    assert!(code == Some(1) && said.contains("outside.check fails: after step 0: not done"), "{said}");
+}
+
+#[test]
 fn a_stall_of_the_machine_is_not_the_operators_fault() {
     if lacks_namespaces() {
         return;
@@ -104,7 +186,7 @@ fn a_stall_of_the_machine_is_not_the_operators_fault() {
         folder("[sh, operator.sh]", "timeout: 10s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'second')");
     let plan = "[{kind: lost-answer, at: {step: 0, verb: create, resource: configmaps, nth: 2}}]";
     fs::write(folder.path().join("plan.yaml"), plan).unwrap();
-    fs::write(folder.path().join("hold"), "").unwrap();
+    fs::write(folder.path().join("hold"), "yes").unwrap();
     let test = Running::spawn(&mut command(folder.path(), &["--replay", "plan.yaml"]));
     eventually("the operator waits", || processes_in(folder.path()).contains(&"sleep\n".to_owned()));
     // The operator counts as started after a second of rest, and then the step's timeout runs.
@@ -114,7 +196,7 @@ fn a_stall_of_the_machine_is_not_the_operators_fault() {
     runs.iter().for_each(|run| kill(*run, Signal::SIGSTOP).unwrap());
     std::thread::sleep(Duration::from_secs(11));
     runs.iter().for_each(|run| kill(*run, Signal::SIGCONT).unwrap());
-    fs::remove_file(folder.path().join("hold")).unwrap();
+    fs::write(folder.path().join("hold"), "").unwrap();
     assert!(test.wait().success());
 }
 

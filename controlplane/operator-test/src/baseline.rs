@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_machinery::meta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
-    constants::VIOLATIONS_MAX,
+    constants::{TIED_CHARS_MIN, VIOLATIONS_MAX},
     fields::{flatten, is_within, shorten},
     recording::{objects, plural, Change},
     Recording, Violation,
@@ -29,12 +30,17 @@ struct Expected {
     state: State,
     /// For each group, the paths that differ between undisturbed runs.
     varying: BTreeMap<String, BTreeSet<String>>,
+    /// The sets of varying fields that have been equal within each undisturbed run, such as a password and its copy.
+    ties: Vec<Vec<Field>>,
     /// The fewest writes of the operator in this step.
     writes: usize,
 }
 
 /// Objects with random names cannot be told apart between runs, and are compared in groups such as `pods default/web-*`.
 type State = BTreeMap<String, Group>;
+
+/// A group and a path.
+type Field = (String, String);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Group {
@@ -57,12 +63,31 @@ impl Baseline {
         for &step in first.steps.keys() {
             let state_of = |run: &Recording| baseline.state(&run.changes[..run.steps[&step]]);
             let writes = runs.iter().map(|run| run.writes.iter().filter(|write| write.point.step == step).count());
-            let mut expected =
-                Expected { state: state_of(first), varying: BTreeMap::new(), writes: writes.min().unwrap_or(0) };
-            others.iter().for_each(|other| expected.learn(&state_of(other)));
+            let states: Vec<_> = runs.iter().map(state_of).collect();
+            let (ties, writes) = (baseline.ties(&states), writes.min().unwrap_or(0));
+            let mut expected = Expected { state: states[0].clone(), varying: BTreeMap::new(), ties, writes };
+            states[1..].iter().for_each(|other| expected.learn(other));
             baseline.steps.insert(step, expected);
         }
         baseline
+    }
+
+    fn ties(&self, states: &[State]) -> Vec<Vec<Field>> {
+        let mut by_values: BTreeMap<Vec<Vec<String>>, Vec<Field>> = BTreeMap::new();
+        for (name, group) in &states[0] {
+            let ignored: Vec<_> = self.ignored.iter().filter(|(of, _)| of == plural(name)).collect();
+            for path in group.fields.keys().filter(|path| !ignored.iter().any(|(_, mask)| is_within(path, mask))) {
+                let field = (name.clone(), path.clone());
+                let Some(values) = states.iter().map(|state| texts(state, &field)).collect::<Option<Vec<_>>>() else {
+                    continue;
+                };
+                let is_long = values.iter().flatten().all(|text| text.chars().count() >= TIED_CHARS_MIN);
+                if is_long && values.iter().collect::<BTreeSet<_>>().len() == states.len().max(2) {
+                    by_values.entry(values).or_default().push(field);
+                }
+            }
+        }
+        by_values.into_values().filter(|fields| fields.len() > 1).collect()
     }
 
     pub fn writes(&self, step: usize) -> usize {
@@ -105,6 +130,15 @@ impl Baseline {
                 let detail = format!("{} instead of {}", got.count, wanted.count);
                 found.push(Violation::new(format!("{name} is {how}"), detail + &self.names(name, changes)));
             }
+        }
+        for tie in &expected.ties {
+            // A missing field is reported above, or varies.
+            let present: Vec<_> = tie.iter().filter_map(|field| Some((field, texts(&state, field)?))).collect();
+            let Some(((first, wanted), others)) = present.split_first() else { continue };
+            found.extend(others.iter().filter(|(_, got)| got != wanted).map(|(other, _)| {
+                let subject = format!("{} {} differs from {} {} at the end", other.0, other.1, first.0, first.1);
+                Violation::new(subject, "these random values are equal in every run without faults")
+            }));
         }
         found
     }
@@ -197,6 +231,20 @@ impl Group {
     }
 }
 
+/// The sorted values of a text field in a group, those of a Secret's data decoded.
+fn texts(state: &State, (name, path): &Field) -> Option<Vec<String>> {
+    let is_encoded = plural(name) == "secrets" && is_within(path, "data");
+    let text = |json: &String| {
+        let text: String = serde_json::from_str(json).ok()?;
+        let decoded =
+            STANDARD.decode(&text).ok().filter(|_| is_encoded).and_then(|bytes| String::from_utf8(bytes).ok());
+        Some(decoded.unwrap_or(text))
+    };
+    let mut texts = state.get(name)?.fields.get(path)?.iter().map(text).collect::<Option<Vec<_>>>()?;
+    texts.sort();
+    Some(texts)
+}
+
 /// `a.b[c]`, `a.b`, `a`.
 fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(path), |path| path.rfind(['.', '[']).map(|end| &path[..end]))
@@ -252,6 +300,23 @@ mod tests {
         assert_eq!(judged(&baseline, &[("x-3", json!(1))]), ["secrets d/a is missing: 0 instead of 1"]);
         let lenient = Baseline::learn(&runs, &[("secrets".into(), "data".into())]);
         assert_eq!(judged(&lenient, &[("a", undisturbed("r", "v")), ("x-3", json!(2))]), [""; 0]);
+    }
+
+    #[test]
+    fn long_random_values_that_were_always_equal_must_stay_equal() {
+        let secrets =
+            |one: &str, other: &str| [("a", json!({"key": one})), ("b", json!({"key": STANDARD.encode(other)}))];
+        let learned = |chars: usize, ignored: &[(String, String)]| {
+            Baseline::learn(
+                &["-", "+"].map(|random| run(&secrets(&random.repeat(chars), &random.repeat(chars)))),
+                ignored,
+            )
+        };
+        let (baseline, drifted) = (learned(TIED_CHARS_MIN, &[]), secrets("new!", "old!"));
+        assert_eq!(judged(&baseline, &secrets("new!", "new!")), [""; 0]);
+        assert!(judged(&baseline, &drifted)[0].starts_with("secrets d/b data.key differs from secrets d/a data.key"));
+        assert_eq!(judged(&learned(TIED_CHARS_MIN - 1, &[]), &drifted), [""; 0]);
+        assert_eq!(judged(&learned(TIED_CHARS_MIN, &[("secrets".into(), "data".into())]), &drifted), [""; 0]);
     }
 
     #[test]

@@ -25,10 +25,16 @@ pub const LOG_BYTES_MAX: usize = 16 << 10;
 /// The file system in memory that holds a run's store, the operator's log and its temporary files.
 pub const SCRATCH_MIB_MAX: u32 = 1024;
 pub const NODES_MAX: u32 = 100;
+/// Shorter random values can be equal by chance.
+pub(crate) const TIED_CHARS_MIN: usize = 8;
 
+/// How often the operator's volumes follow their sources, and a failed check of the outside is repeated.
+pub(crate) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Of a longer time in which the run's process did not run, only this much counts toward its timeouts.
 pub(crate) const TICK_MAX: Duration = Duration::from_millis(100);
+/// A run's clock is so much slower while the operator needs a CPU. It does not stop, so that a busy loop times out too.
+pub(crate) const BUSY_SLOWDOWN: u32 = 10;
 /// A run that fails after a longer stall is void: its cluster and its operator have timeouts of their own.
 pub(crate) const STALL_MAX: Duration = Duration::from_secs(2);
 /// Begins the error of a run that says nothing about the operator, and should be repeated.

@@ -103,6 +103,7 @@ pub async fn investigate(
     mut save: impl FnMut(&Results),
 ) -> Result<Results, String> {
     let deadline = Instant::now() + options.budget;
+    spec.operator.skipped.iter().for_each(|what| runner.progress(&format!("skipping {what}")));
     runner.progress("recording a run without faults");
     let mut undisturbed = run_undisturbed(spec, runner).await?;
     let outcome =

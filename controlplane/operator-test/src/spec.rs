@@ -12,12 +12,18 @@ use keelstone_machinery::codec;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::constants::{IGNORED_RESOURCES, NODES_MAX};
+use crate::{
+    constants::{IGNORED_RESOURCES, NODES_MAX},
+    image::Image,
+    shipped::{self, Shipped},
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
-    operator: Operator,
+    operator: FileOperator,
+    #[serde(default)]
+    outside: Outside,
     #[serde(default)]
     manifests: Vec<PathBuf>,
     steps: Vec<FileStep>,
@@ -40,15 +46,45 @@ struct FileStep {
     wait: Option<String>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+struct FileOperator {
+    command: Vec<String>,
+    deployment: Option<String>,
+    container: Option<String>,
+    image_archive: Option<PathBuf>,
+    env: BTreeMap<String, String>,
+    service_account: Option<String>,
+    webhook_port: Option<u16>,
+    restart_when_idle: bool,
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Operator {
+    /// Empty if the image runs.
     pub command: Vec<String>,
-    #[serde(default)]
     pub env: BTreeMap<String, String>,
     /// `namespace/name`; `None`: an administrator in the namespace `default`.
     pub service_account: Option<String>,
     pub webhook_port: Option<u16>,
+    pub(crate) shipped: Option<Shipped>,
+    pub(crate) image_archive: Option<PathBuf>,
+    /// Set by [`Spec::unpack_image`].
+    pub(crate) image: Option<Image>,
+    /// A restart stands for the operator's periodic resync.
+    pub(crate) restart_when_idle: bool,
+    pub(crate) outside: Outside,
+    /// The objects of the manifests that are not applied, each with the reason.
+    pub(crate) skipped: Vec<String>,
+}
+
+/// A system outside the cluster that the operator manages.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Outside {
+    pub command: Vec<String>,
+    pub ports: Vec<u16>,
+    pub check: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -95,11 +131,9 @@ impl Spec {
     }
 
     fn new(file: File, folder: &Path) -> Result<Self, String> {
-        if file.operator.command.is_empty() {
-            return Err("operator.command is empty: list the program and its arguments".into());
-        }
-        if file.operator.service_account.as_ref().is_some_and(|account| !account.contains('/')) {
-            return Err("operator.serviceAccount: write namespace/name".into());
+        file.operator.check()?;
+        if file.outside.command.is_empty() && !file.outside.ports.is_empty() {
+            return Err("outside.ports needs outside.command, the server that listens on them".into());
         }
         if file.nodes > Some(NODES_MAX) {
             return Err(format!("nodes: at most {NODES_MAX} are possible"));
@@ -108,13 +142,14 @@ impl Spec {
         for (step, number) in file.steps.into_iter().zip(1..) {
             add_step(&mut steps, step, number, folder).map_err(|mistake| format!("step {number}: {mistake}"))?;
         }
-        let manifests = file.manifests.iter().map(|path| objects(&folder.join(path)));
+        let mut manifests = all_objects(folder, &file.manifests)?;
+        let operator = file.operator.resolve(file.outside, &mut manifests, folder)?;
         let ignored = file.ignore.iter().map(String::as_str).chain(IGNORED_RESOURCES);
         let ignored = ignored.map(|entry| entry.split_once(':').unwrap_or((entry, "")));
         Ok(Self {
             folder: folder.to_owned(),
-            operator: file.operator,
-            manifests: manifests.collect::<Result<Vec<_>, _>>()?.concat(),
+            operator,
+            manifests,
             steps,
             invariants: file.invariants,
             ignored: ignored.map(|(plural, path)| (plural.to_owned(), path.to_owned())).collect(),
@@ -128,6 +163,47 @@ impl Spec {
     /// Whether the resource of a key is left out as a whole.
     pub fn ignores(&self, key: &str) -> bool {
         self.ignored.iter().any(|(plural, path)| path.is_empty() && plural == crate::recording::plural(key))
+    }
+}
+
+impl FileOperator {
+    fn check(&self) -> Result<(), &'static str> {
+        let (has_command, is_shipped) = (!self.command.is_empty(), self.deployment.is_some());
+        let mistakes = [
+            (
+                !has_command && !is_shipped,
+                "operator.command is empty: list the program and its arguments, or set operator.deployment",
+            ),
+            (has_command && self.image_archive.is_some(), "set operator.command or operator.imageArchive, not both"),
+            (!is_shipped && self.container.is_some(), "operator.container needs operator.deployment"),
+            (
+                is_shipped && (self.service_account.is_some() || self.webhook_port.is_some()),
+                "remove operator.serviceAccount and operator.webhookPort: they come from operator.deployment",
+            ),
+            (
+                self.service_account.as_ref().is_some_and(|account| !account.contains('/')),
+                "operator.serviceAccount: write namespace/name",
+            ),
+        ];
+        mistakes.into_iter().find(|(is_made, _)| *is_made).map_or(Ok(()), |(_, mistake)| Err(mistake))
+    }
+
+    fn resolve(self, outside: Outside, manifests: &mut Vec<Value>, folder: &Path) -> Result<Operator, String> {
+        let mut skipped = shipped::remove_unneeded(manifests);
+        let adopt = |name: &String| Shipped::adopt(manifests, name, self.container.as_deref(), &mut skipped);
+        let shipped = self.deployment.as_ref().map(adopt).transpose()?;
+        Ok(Operator {
+            command: self.command,
+            env: self.env,
+            service_account: shipped.as_ref().map(Shipped::service_account).or(self.service_account),
+            webhook_port: self.webhook_port,
+            shipped,
+            image_archive: self.image_archive.map(|path| folder.join(path)),
+            image: None,
+            restart_when_idle: self.restart_when_idle,
+            outside,
+            skipped,
+        })
     }
 }
 
@@ -166,6 +242,10 @@ fn read(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
+pub fn all_objects(folder: &Path, paths: &[PathBuf]) -> Result<Vec<Value>, String> {
+    Ok(paths.iter().map(|path| objects(&folder.join(path))).collect::<Result<Vec<_>, _>>()?.concat())
+}
+
 /// The objects of a file, or of the manifests in a folder.
 fn objects(path: &Path) -> Result<Vec<Value>, String> {
     let Ok(entries) = fs::read_dir(path) else { return documents(path) };
@@ -194,7 +274,8 @@ mod tests {
             format!("\u{feff}# both\r\n---\r\n{secret}--- # next\r\n{secret}---\r\n"),
         )
         .unwrap();
-        fs::write(folder.path().join("test"), format!("operator: {{command: [a]}}\n{text}")).unwrap();
+        let operator = if text.contains("operator:") { "" } else { "operator: {command: [a]}" };
+        fs::write(folder.path().join("test"), format!("{operator}\n{text}")).unwrap();
         Spec::read(&folder.path().join("test"))
     }
 
@@ -217,6 +298,12 @@ mod tests {
             ("steps: [{apply: two.yaml, delete: two.yaml}]", "step 1: it has two actions"),
             ("steps: [{}]", "step 1: it is empty"),
             ("steps: []\nrest: soon", "rest: \"soon\" is not a duration such as 30s"),
+            ("steps: []\noperator: {}", "operator.command is empty"),
+            ("steps: []\noperator: {command: [a], imageArchive: b}", "not both"),
+            ("steps: []\noperator: {command: [a], container: b}", "needs operator.deployment"),
+            ("steps: []\noperator: {deployment: a, webhookPort: 1}", "they come from operator.deployment"),
+            ("steps: []\noperator: {deployment: a}", "the manifests have no Deployment a"),
+            ("steps: []\noutside: {ports: [1]}", "needs outside.command"),
             (&too_many, "nodes: at most 100"),
         ] {
             let error = spec(text).unwrap_err();

@@ -7,9 +7,9 @@ use std::{
 };
 
 use async_trait::async_trait;
-use clap::Args;
+use clap::{Args, Subcommand};
 use keelstone_operator_test::{
-    duration, investigate, report,
+    duration, first_test, investigate, report,
     run::{execute, in_sandbox, ControlPlane},
     Job, Kind, Outcome, Recording, Results, Runner, Search, Spec,
 };
@@ -18,14 +18,18 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use super::read;
 use crate::{envtest, failure::Failure};
 
+const DEFAULT_FILE: &str = "keelstone-test.yaml";
 const JOBS_MAX: i64 = 256;
 const PLANS_MAX: i64 = 100_000;
 const VIOLATIONS_PRINTED_MAX: usize = 5;
 
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct TestArguments {
+    #[command(subcommand)]
+    command: Option<TestCommand>,
     /// The file with the operator's command and the steps (docs/guides/operator-test.md).
-    #[arg(default_value = "keelstone-test.yaml")]
+    #[arg(default_value = DEFAULT_FILE)]
     file: PathBuf,
     /// The time limit. No new fault plan starts after it.
     #[arg(long, default_value = "10m", value_parser = duration)]
@@ -51,6 +55,37 @@ pub struct TestArguments {
     output: PathBuf,
 }
 
+#[derive(Subcommand)]
+enum TestCommand {
+    /// Writes a first keelstone-test.yaml from an operator's manifests and a sample resource.
+    Init(InitArguments),
+}
+
+#[derive(Args)]
+struct InitArguments {
+    /// The files or directories that install the operator, such as the output of kustomize or `helm template`.
+    #[arg(required = true)]
+    manifests: Vec<PathBuf>,
+    /// A file with a custom resource for the operator.
+    #[arg(long)]
+    sample: PathBuf,
+    /// The operator's Deployment, if the manifests have several.
+    #[arg(long)]
+    deployment: Option<String>,
+    /// The local program that stands for the Deployment's image. Without it, the image runs.
+    #[arg(last = true)]
+    command: Vec<String>,
+}
+
+fn init(InitArguments { manifests, sample, deployment, command }: &InitArguments) -> Result<(), Failure> {
+    if Path::new(DEFAULT_FILE).exists() {
+        return Err(Failure::Usage(format!("{DEFAULT_FILE} exists; edit it, or remove it first")));
+    }
+    fs::write(DEFAULT_FILE, first_test(manifests, sample, deployment.as_deref(), command).map_err(Failure::Usage)?)?;
+    println!("wrote {DEFAULT_FILE}; now run `keelstone test`");
+    Ok(())
+}
+
 struct Sandboxes(PathBuf);
 
 #[async_trait]
@@ -65,7 +100,11 @@ impl Runner for Sandboxes {
 }
 
 pub async fn run(arguments: TestArguments) -> Result<(), Failure> {
-    let spec = Spec::read(&arguments.file).map_err(Failure::Usage)?;
+    if let Some(TestCommand::Init(arguments)) = &arguments.command {
+        return init(arguments);
+    }
+    let mut spec = Spec::read(&arguments.file).map_err(Failure::Usage)?;
+    let _image = spec.unpack_image(|line| eprintln!("{line}")).map_err(Failure::Usage)?;
     let plan = |path: &Path| {
         serde_yaml_ng::from_str(&read(path)?).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
     };

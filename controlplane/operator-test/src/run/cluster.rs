@@ -15,24 +15,31 @@ use keelstone_machinery::meta;
 use keelstone_storage::{constants::ROOT, decode_stored};
 use keelstone_store_client::EtcdKv;
 use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreServer};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use serde_json::Value;
 
 use super::{
+    certificates::Ca,
     sandbox::{OperatorNet, SCRATCH},
     ControlPlane, Run,
 };
 use crate::{
     constants::POLL_INTERVAL,
     recording::{key, Change},
+    shipped::is_operator,
 };
+
+/// The names of the API server in a pod.
+pub const API_NAMES: [&str; 4] =
+    ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"];
+/// Marks a ConfigMap with which older clients elect their leader.
+pub const LEADER_ANNOTATION: &str = "control-plane.alpha.kubernetes.io/leader";
 
 pub struct Cluster {
     store: RunningStore,
     server: RunningApiServer,
     pub net: Arc<OperatorNet>,
-    pub authority: String,
-    /// For 127.0.0.1: the proxy's, and that of the operator's webhooks.
+    pub ca: Ca,
+    /// The proxy's, and that of the webhooks of an operator without a Deployment.
     pub tls: ServerTls,
 }
 
@@ -42,7 +49,8 @@ impl Cluster {
     }
 
     async fn try_start(env: &Env) -> Result<Self, Box<dyn Error>> {
-        let (authority, tls) = certificates()?;
+        let ca = Ca::new()?;
+        let tls = ca.issue(API_NAMES.into_iter().chain(["127.0.0.1"]))?;
         let members = vec![InitialMember { name: "test".into(), peer_url: "http://127.0.0.1:2380".into() }];
         let config = StoreConfig::new("test", members, format!("{SCRATCH}/store"));
         let store = StoreServer::start(env.clone(), config, Arc::new(MemEngine::volatile())).await?;
@@ -53,7 +61,7 @@ impl Cluster {
         while !server.is_ready().await {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Ok(Self { store, server, net, authority, tls })
+        Ok(Self { store, server, net, ca, tls })
     }
 
     pub fn revision(&self) -> i64 {
@@ -64,7 +72,7 @@ impl Cluster {
         ControlPlane {
             server: &self.server,
             nodes,
-            certificate: self.authority.clone(),
+            certificate: self.ca.certificate.clone(),
             account_key: self.tls.key.clone(),
         }
     }
@@ -80,23 +88,6 @@ impl Cluster {
     pub fn admin(&self, env: &Env) -> Client {
         Client::new(env.clone(), InProcess::<_, Full<Bytes>>::new(self.service(None))).named("keelstone-test")
     }
-}
-
-fn certificates() -> Result<(String, ServerTls), rcgen::Error> {
-    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
-    let mut authority = CertificateParams::default();
-    authority.distinguished_name.push(DnType::CommonName, "keelstone-test");
-    (authority.is_ca, authority.key_usages) =
-        (IsCa::Ca(BasicConstraints::Unconstrained), vec![KeyUsagePurpose::KeyCertSign]);
-    let mut server = CertificateParams::new(["127.0.0.1".to_owned()])?;
-    // Strict verifiers, such as Python's, insist on it.
-    server.use_authority_key_identifier_extension = true;
-    let trusted = authority.self_signed(&authority_key)?.pem();
-    let certificate = server.signed_by(&key, &Issuer::new(authority, authority_key))?.pem();
-    Ok((
-        trusted,
-        ServerTls { certificate, key: key.serialize_pem(), alpn: vec!["http/1.1".into()], ..ServerTls::default() },
-    ))
 }
 
 impl Run {
@@ -129,11 +120,16 @@ impl Run {
                 let revision = stored.mod_revision;
                 let key = object_key(&String::from_utf8_lossy(&stored.key)).filter(|key| !self.job.spec.ignores(key));
                 let change = key.map(|key| Change { revision, key, object: decode_stored(&stored.value).ok() });
-                let change = change.filter(|change| !change.object.as_ref().is_some_and(is_built_in));
+                let change = change.filter(|change| !change.object.as_ref().is_some_and(is_hidden));
                 self.journal().note_change(revision, change);
             }
         }
     }
+}
+
+/// Whether an object is part of the cluster or of the operator itself, and no result of the operator's work.
+pub fn is_hidden(object: &Value) -> bool {
+    is_built_in(object) || is_operator(object) || meta::annotation(object, LEADER_ANNOTATION).is_some()
 }
 
 /// The API server makes some of its own objects only after it is ready.

@@ -7,6 +7,7 @@ use std::{
 
 use keelstone_env::Env;
 use keelstone_machinery::meta;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::clock::Clock;
@@ -33,8 +34,10 @@ pub struct Journal {
     pub is_connected: bool,
     /// The resources that it has begun to watch since its watches were last broken.
     pub watching: BTreeSet<String>,
-    /// The Leases that it has written, as namespace and name.
-    pub leases: BTreeSet<(String, String)>,
+    /// Whether an object's content has changed since its last start.
+    pub has_news: bool,
+    /// For the path of each lock that it has written, the patch that releases the lock.
+    pub releases: BTreeMap<String, Value>,
     /// The faults whose points have not come yet.
     pending: Plan,
     /// The faults that wait for their `until`, with the revision at their point.
@@ -56,7 +59,8 @@ impl Journal {
             active: Duration::ZERO,
             is_connected: false,
             watching: BTreeSet::new(),
-            leases: BTreeSet::new(),
+            has_news: false,
+            releases: BTreeMap::new(),
             pending: plan,
             scheduled: Vec::new(),
             latest: BTreeMap::new(),
@@ -126,6 +130,7 @@ impl Journal {
             (None, Some(new)) => format!("created, uid {:.8}", meta::uid(new)),
             (Some(old), Some(new)) => difference(old, new),
         };
+        self.has_news |= !what.is_empty();
         self.note(Lane::Truth, format!("@{revision} {}: {what}", change.key));
         self.recording.changes.push(change);
         self.touch();

@@ -1,16 +1,23 @@
 //! One run, in a process and in namespaces of its own: a throwaway cluster, the operator, and the proxy between them.
 #![allow(clippy::disallowed_methods)] // the edge: processes, namespaces and their files
 
+mod certificates;
 mod clock;
 mod cluster;
 mod expression;
 mod journal;
 mod objects;
 mod operator;
+mod outside;
+mod pod;
+mod process;
 mod proxy;
+mod root;
 mod sandbox;
 mod steps;
+mod volumes;
 mod watch;
+mod websocket;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -22,7 +29,7 @@ use tokio::sync::{mpsc, watch::Sender};
 pub use self::sandbox::in_sandbox;
 use self::{cluster::Cluster, journal::Journal, operator::Command, proxy::Gate};
 use crate::{
-    constants::{POLL_INTERVAL, STALL_MAX, VOID},
+    constants::{STALL_MAX, TICK_MAX, VOID},
     Job, Recording, Violation,
 };
 
@@ -73,7 +80,7 @@ pub async fn execute<T>(
     sandbox::prepare().map_err(|error| format!("the run's namespaces cannot be prepared: {error}"))?;
     let cluster = Cluster::start(&env).await?;
     let (upstream, admin) = (cluster.service(job.spec.operator.service_account.as_deref()), cluster.admin(&env));
-    // Each fault sends three commands at most.
+    // Each fault sends three commands at most, and an idle operator is restarted only once it is up again.
     let (commands, received) = mpsc::channel(3 * job.plan.len() + 1);
     // Nothing has ticked or timed out so far.
     journal.clock = clock::Clock::new(&env);
@@ -82,20 +89,29 @@ pub async fn execute<T>(
     let ticking = run.clone();
     run.env.spawn(async move {
         loop {
-            ticking.journal().clock.tick();
-            tokio::time::sleep(POLL_INTERVAL).await;
+            let is_busy = sandbox::is_operator_busy();
+            ticking.journal().clock.tick(is_busy);
+            tokio::time::sleep(TICK_MAX / 2).await;
         }
     });
     run.record_changes();
     let mut _parts = None;
     let ended = async {
+        run.write_credentials().map_err(|error| Stop::Mistake(format!("the operator's files: {error}")))?;
         run.install().await.map_err(Stop::Mistake)?;
         _parts = Some(start_parts(run.cluster.control_plane(run.job.spec.nodes)).await.map_err(Stop::Mistake)?);
         run.offer_volumes().await.map_err(Stop::Mistake)?;
+        let (_agent, pods) = match &run.job.spec.operator.shipped {
+            Some(shipped) => {
+                run.start_pods(shipped).await.map(|(agent, pods)| (Some(agent), pods)).map_err(Stop::Mistake)?
+            }
+            None => (None, Vec::new()),
+        };
+        let _server = run.start_outside().await.map_err(Stop::Mistake)?;
         run.journal().note_setup();
         tokio::select! {
             biased;
-            stop = run.supervise(received) => Err(stop),
+            stop = run.supervise(&pods, received) => Err(stop),
             ended = run.go_through_steps() => ended,
         }
     };

@@ -1,6 +1,5 @@
 //! Applies, patches and deletes the user's objects.
 
-use base64::{engine::general_purpose::STANDARD, Engine};
 use http::Method;
 use keelstone_client::{ClientError, ClientResult};
 use keelstone_machinery::{gvk::GroupResource, meta, percent, status::ApiStatus};
@@ -8,7 +7,12 @@ use keelstone_runtime::claims::NODE_FOLDERS;
 use serde_json::{json, Value};
 
 use super::Run;
-use crate::{constants::POLL_INTERVAL, recording::key, spec::Action};
+use crate::{
+    constants::POLL_INTERVAL,
+    recording::key,
+    shipped::{is_certificate, is_defined, is_operator},
+    spec::Action,
+};
 
 /// controller-runtime's default.
 const WEBHOOK_PORT: u16 = 9443;
@@ -29,9 +33,14 @@ impl Run {
             _ => 1,
         });
         for mut object in manifests {
-            self.redirect_webhooks(&mut object);
-            let applied = self.act_with_retries(Action::Apply, &object).await;
-            applied.map_err(|error| format!("manifests: {}: {error}", describe(Action::Apply, &object)))?;
+            let failure = format!("manifests: {}", describe(Action::Apply, &object));
+            if is_certificate(&object) && !is_defined(&self.job.spec.manifests, &object) {
+                object = self.cluster.ca.secret_for(&object).map_err(|error| format!("{failure}: {error}"))?;
+            } else if is_operator(&object) {
+                object["spec"]["replicas"] = self.pod_count().into();
+            }
+            self.direct_webhooks(&mut object);
+            self.act_with_retries(Action::Apply, &object).await.map_err(|error| format!("{failure}: {error}"))?;
         }
         Ok(())
     }
@@ -59,7 +68,9 @@ impl Run {
         }
     }
 
-    fn redirect_webhooks(&self, object: &mut Value) {
+    /// With a Deployment, calls take their real way through its Service, and only cert-manager's part is missing.
+    fn direct_webhooks(&self, object: &mut Value) {
+        let wants_ca = meta::annotations(object).any(|(key, _)| key.starts_with("cert-manager.io/inject-ca-from"));
         let hooks: Vec<_> = match meta::kind(object) {
             "CustomResourceDefinition" => object.pointer_mut("/spec/conversion/webhook").into_iter().collect(),
             _ => object.get_mut("webhooks").and_then(Value::as_array_mut).into_iter().flatten().collect(),
@@ -67,8 +78,10 @@ impl Run {
         let port = self.job.spec.operator.webhook_port.unwrap_or(WEBHOOK_PORT);
         for config in hooks.into_iter().filter_map(|hook| hook.get_mut("clientConfig")) {
             let url = format!("https://127.0.0.1:{port}{}", config["service"]["path"].as_str().unwrap_or_default());
-            if config["service"].is_object() {
-                *config = json!({"url": url, "caBundle": STANDARD.encode(&self.cluster.authority)});
+            if config["service"].is_object() && self.job.spec.operator.shipped.is_none() {
+                *config = json!({"url": url, "caBundle": self.cluster.ca.bundle()});
+            } else if config["service"].is_object() && wants_ca {
+                config["caBundle"] = self.cluster.ca.bundle().into();
             }
         }
     }

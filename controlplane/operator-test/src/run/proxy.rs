@@ -9,11 +9,11 @@ use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use keelstone_apiserver::{constants::REQUEST_BYTES_MAX, Body, BoxError, Query, RequestInfo};
 use keelstone_env::TlsAcceptor;
-use keelstone_machinery::{codec, gvk::GroupResource, meta, status::ApiStatus};
-use serde_json::Value;
+use keelstone_machinery::{codec, gvk::GroupResource, meta, percent, status::ApiStatus};
+use serde_json::{json, Value};
 use tokio::{net::TcpListener, task::JoinSet};
 
-use super::{operator::Command, Run};
+use super::{cluster::LEADER_ANNOTATION, operator::Command, websocket::Switch, Run};
 use crate::{
     fields::shorten,
     recording::{key, Lane, Write},
@@ -80,8 +80,10 @@ impl Run {
                 let serving = async {
                     stream.set_nodelay(true)?;
                     let io = TokioIo::new(tls.accept(Box::new(stream)).await?.io);
-                    let service = service_fn(|request| run.clone().answer(request));
-                    Ok::<_, BoxError>(http1::Builder::new().serve_connection(io, service).await?)
+                    let switch = Switch::default();
+                    let service = service_fn(|request| switch.answer(request, |request| run.clone().answer(request)));
+                    http1::Builder::new().serve_connection(io, service).with_upgrades().await?;
+                    switch.carry().await
                 };
                 tokio::select! {
                     biased;
@@ -156,17 +158,25 @@ impl Run {
     async fn write(&self, Call { info, resource, request, .. }: Call) -> Result<Response<Body>, BoxError> {
         let target =
             if info.subresource.is_empty() { resource.clone() } else { format!("{resource}/{}", info.subresource) };
-        let point = self.journal().next_write(&info.verb, &target);
-        self.before_write(&point).await;
+        let (point, release) = (self.journal().next_write(&info.verb, &target), release(&resource, request.body()));
+        let is_noted = release.is_none() && !self.job.spec.ignores(&resource);
+        if is_noted {
+            self.before_write(&point).await;
+        }
         let sent = format!("{} {target} {}: no answer", info.verb, info.name);
-        let place = (!self.job.spec.ignores(&resource)).then(|| self.journal().note_request(sent));
+        let place = is_noted.then(|| self.journal().note_request(sent));
         let before = self.cluster.revision();
         let (response, object) = self.forward(request).await?;
         let name = if info.name.is_empty() { meta::name(&object) } else { &info.name };
         let (status, key) = (response.status(), key(&resource, &info.namespace, name));
-        if status.is_success() && info.resource == "leases" {
+        if let Some(patch) = release.filter(|_| status.is_success()) {
+            let path = if info.name.is_empty() {
+                format!("{}/{}", info.path, percent::encode(name))
+            } else {
+                info.path.clone()
+            };
             let mut journal = self.journal();
-            journal.leases.insert((info.namespace.clone(), name.to_owned()));
+            journal.releases.insert(path, patch);
             journal.recording.has_lease = true;
         }
         let Some(place) = place else { return Ok(response) };
@@ -219,6 +229,17 @@ impl Run {
         let body = body.collect().await?.to_bytes();
         let object = serde_json::from_slice(&body).unwrap_or_default();
         Ok((Response::from_parts(head, full(body)), object))
+    }
+}
+
+/// If a write takes or renews a leader's lock, the patch that releases it.
+fn release(resource: &str, body: &[u8]) -> Option<Value> {
+    match resource {
+        "leases.coordination.k8s.io" => Some(json!({"spec": {"holderIdentity": ""}})),
+        "configmaps" if String::from_utf8_lossy(body).contains(LEADER_ANNOTATION) => {
+            Some(json!({"metadata": {"annotations": {LEADER_ANNOTATION: "{}"}}}))
+        }
+        _ => None,
     }
 }
 

@@ -1,10 +1,10 @@
 //! The namespaces of a run, and a network namespace for each copy of the operator, so that copies can use the same ports.
 
 use std::{
-    fs::File,
+    fs::{DirEntry, File},
     io,
     net::{Ipv4Addr, TcpStream},
-    path::Path,
+    path::{Path, PathBuf},
     process::Stdio,
     sync::{Mutex, PoisonError},
 };
@@ -21,6 +21,10 @@ use crate::{constants::SCRATCH_MIB_MAX, Job, Recording};
 
 /// Hides the machine's own folder, with the sockets of its services.
 pub const SCRATCH: &str = "/run";
+/// What the run provides to the operator's processes.
+pub const POD: &str = "/run/pod";
+/// The only directory whose files outlive a process. The operator and the check of the outside share it.
+pub const OUTSIDE: &str = "/run/outside";
 
 /// Has `program` with `argument` carry out the job: it reads the job as one line, prints the result of
 /// [`super::execute`], and must exit when its input ends. It is the first process of its namespace, so all others end with it.
@@ -54,9 +58,25 @@ pub fn prepare() -> io::Result<()> {
     if std::process::id() != 1 {
         return Err(io::Error::other("only `keelstone test` starts a run"));
     }
-    let size = format!("size={SCRATCH_MIB_MAX}m");
-    mount(Some("tmpfs"), SCRATCH, Some("tmpfs"), MsFlags::empty(), Some(size.as_str()))?;
+    mount_memory(SCRATCH)?;
+    [POD, OUTSIDE].into_iter().try_for_each(std::fs::create_dir)?;
     loopback_up()
+}
+
+pub fn mount_memory(directory: &str) -> io::Result<()> {
+    let size = format!("size={SCRATCH_MIB_MAX}m");
+    Ok(mount(Some("tmpfs"), directory, Some("tmpfs"), MsFlags::empty(), Some(size.as_str()))?)
+}
+
+/// Whether a thread of a process other than the run's own is running, waiting for a CPU, or waiting for a disk.
+pub fn is_operator_busy() -> bool {
+    let entries = |directory: PathBuf| std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let is_other = |process: &DirEntry| process.file_name().to_string_lossy().parse().is_ok_and(|pid: u32| pid != 1);
+    let mut threads = entries("/proc".into()).filter(is_other).flat_map(|process| entries(process.path().join("task")));
+    threads.any(|thread| {
+        let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with(['R', 'D']))
+    })
 }
 
 fn loopback_up() -> io::Result<()> {
@@ -69,7 +89,7 @@ fn loopback_up() -> io::Result<()> {
 }
 
 /// A namespace belongs to a thread, and the threads of the runtime must keep theirs.
-fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+pub fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     std::thread::scope(|scope| scope.spawn(work).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 

@@ -80,9 +80,12 @@ impl Run {
                 self.settle(step.number).await?;
             }
             self.inject_scheduled(step.number).await?;
-            let rested = if place + 1 == steps.len() { self.end(step.number).await } else { Ok(()) };
+            if place + 1 == steps.len() {
+                self.end(step.number).await?;
+            }
+            self.check_outside(step.number, plurals).await?;
             let recording = &mut self.journal().recording;
-            rested.map(|()| recording.steps.insert(step.number, recording.changes.len()))?;
+            recording.steps.insert(step.number, recording.changes.len());
         }
         Ok(())
     }
@@ -140,7 +143,7 @@ impl Run {
     async fn settle(&self, step: usize) -> Result<(), Stop> {
         let (rest, begun) = (self.job.spec.rest, self.journal().clock.now());
         let is_settled = |journal: &Journal| match &self.job.baseline {
-            None => journal.quiet() >= rest,
+            None => journal.quiet() >= rest && (self.is_up(journal) || !self.job.spec.operator.restart_when_idle),
             Some(_) if self.gate.borrow().is_closed() => self.has_reacted(journal, begun),
             Some(_) if !self.is_up(journal) => false,
             Some(baseline) => {
@@ -239,8 +242,8 @@ impl Run {
     }
 
     fn is_up(&self, journal: &Journal) -> bool {
-        journal.is_connected
-            && self.job.baseline.as_ref().is_none_or(|baseline| journal.watching.is_superset(&baseline.watched))
+        let watched = self.job.baseline.as_ref().map_or(&journal.recording.watched, |baseline| &baseline.watched);
+        journal.is_connected && journal.watching.is_superset(watched)
     }
 
     /// An operator that is kept from the truth need not come to rest: it may fight the garbage collector.
@@ -253,12 +256,27 @@ impl Run {
         self.job.spec.rest / 3
     }
 
+    /// A start makes an operator look at every object, as its next periodic resync would.
+    fn restart_if_idle(&self) {
+        let mut journal = self.journal();
+        let is_idle = self.is_up(&journal) && journal.quiet() >= self.job.spec.rest / 2;
+        if is_idle && journal.has_news && journal.step > 0 && !self.gate.borrow().is_closed() {
+            journal.note(Lane::Read, "the idle operator is restarted in place of its next resync".into());
+            journal.touch();
+            drop(journal);
+            self.command(Command::Restart);
+        }
+    }
+
     /// False at the time-out.
-    async fn poll(&self, condition: impl Fn(&Journal) -> bool) -> bool {
+    pub(super) async fn poll(&self, condition: impl Fn(&Journal) -> bool) -> bool {
         let deadline = self.journal().clock.now() + self.job.spec.timeout;
         while !condition(&self.journal()) {
             if self.journal().clock.now() > deadline {
                 return false;
+            }
+            if self.job.spec.operator.restart_when_idle {
+                self.restart_if_idle();
             }
             sleep(POLL_INTERVAL).await;
         }

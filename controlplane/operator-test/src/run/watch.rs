@@ -17,6 +17,7 @@ use tokio_util::{
 };
 
 use super::{
+    cluster::is_hidden,
     proxy::{refusal, Call, Gate, Missed},
     Run,
 };
@@ -90,7 +91,7 @@ impl Run {
         let (kind, object) = (event["type"].as_str().unwrap_or_default(), &event["object"]);
         let key = key(resource, meta::namespace(object), meta::name(object));
         let revision = meta::resource_version(object).parse().unwrap_or(0);
-        let is_change = !meta::name(object).is_empty();
+        let is_change = !meta::name(object).is_empty() && !is_hidden(object);
         let mut journal = self.journal();
         let point = (is_change && revision > opened).then(|| journal.note_event(resource, &key, revision)).flatten();
         if let Some(point) = point.filter(|_| self.gate.borrow().missed.is_none()) {

@@ -92,11 +92,20 @@ pub struct HollowRuntime {
     machine: HollowMachine,
     /// Pods get addresses `<prefix>.<n>`: `10.88.11`.
     address_prefix: String,
+    on_start: Box<OnStart>,
 }
+
+type OnStart = dyn Fn(&SandboxSpec, &ContainerSpec) + Send + Sync;
 
 impl HollowRuntime {
     pub fn new(env: Env, machine: HollowMachine, address_prefix: &str) -> Self {
-        Self { env, machine, address_prefix: address_prefix.to_owned() }
+        Self { env, machine, address_prefix: address_prefix.to_owned(), on_start: Box::new(|_, _| {}) }
+    }
+
+    /// Shows `on_start` each container that starts, with its variables and arguments as a real runtime would get them.
+    #[must_use]
+    pub fn observed(self, on_start: impl Fn(&SandboxSpec, &ContainerSpec) + Send + Sync + 'static) -> Self {
+        Self { on_start: Box::new(on_start), ..self }
     }
 
     fn now_unix_ns(&self) -> i64 {
@@ -176,9 +185,10 @@ impl Runtime for HollowRuntime {
     async fn start_container(
         &self,
         sandbox_id: &str,
-        _sandbox: &SandboxSpec,
+        sandbox: &SandboxSpec,
         spec: &ContainerSpec,
     ) -> Result<String, RuntimeError> {
+        (self.on_start)(sandbox, spec);
         let now = self.now_unix_ns();
         let planned = self.planned_end(spec);
         let mut state = self.machine.state();
