@@ -25,6 +25,8 @@ pub const LOG_BYTES_MAX: usize = 16 << 10;
 /// The file system in memory that holds a run's store, the operator's log and its temporary files.
 pub const SCRATCH_MIB_MAX: u32 = 1024;
 pub const NODES_MAX: u32 = 100;
+/// A run's store starts at a random revision up to this, so that a field with a copy of one is learned as random.
+pub(crate) const FIRST_REVISION_MAX: u64 = 64;
 /// Shorter random values can be equal by chance.
 pub(crate) const TIED_CHARS_MIN: usize = 8;
 
@@ -67,3 +69,5 @@ pub const IGNORED_FIELDS: [&str; 6] = [
     "observedGeneration",
     "resourceVersion",
 ];
+/// The Java Operator SDK's note of an object's version before its last write.
+pub(crate) const PREVIOUS_VERSION: &str = "javaoperatorsdk.io/previous";

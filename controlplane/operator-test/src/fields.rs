@@ -8,7 +8,7 @@ use std::{
 use regex::Regex;
 use serde_json::Value;
 
-use crate::constants::{IGNORED_FIELDS, VALUE_CHARS_MAX};
+use crate::constants::{IGNORED_FIELDS, PREVIOUS_VERSION, VALUE_CHARS_MAX};
 
 static VARYING: LazyLock<Regex> = LazyLock::new(|| {
     let time = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9:]+)";
@@ -24,7 +24,9 @@ pub fn flatten(object: &Value) -> BTreeMap<String, String> {
     while let Some((path, value)) = pending.pop() {
         match value {
             Value::Object(members) => {
-                let members = members.iter().filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_str()));
+                let members = members
+                    .iter()
+                    .filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_str()) && *name != PREVIOUS_VERSION);
                 let dot = if path.is_empty() { "" } else { "." };
                 pending.extend(members.map(|(name, member)| (format!("{path}{dot}{name}"), member)));
             }

@@ -3,14 +3,14 @@
 use std::{error::Error, sync::Arc};
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{future::try_join_all, StreamExt};
 use http_body_util::Full;
 use keelstone_access::User;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, LocalService, RunningApiServer};
 use keelstone_client::{Client, InProcess};
 use keelstone_engine::MemEngine;
 use keelstone_env::{Env, ServerTls};
-use keelstone_etcd_api::pb::WatchCreateRequest;
+use keelstone_etcd_api::pb::{PutRequest, WatchCreateRequest};
 use keelstone_machinery::meta;
 use keelstone_storage::{constants::ROOT, decode_stored};
 use keelstone_store_client::EtcdKv;
@@ -23,7 +23,7 @@ use super::{
     ControlPlane, Run,
 };
 use crate::{
-    constants::POLL_INTERVAL,
+    constants::{FIRST_REVISION_MAX, POLL_INTERVAL},
     recording::{key, Change},
     shipped::is_operator,
 };
@@ -55,6 +55,8 @@ impl Cluster {
         let config = StoreConfig::new("test", members, format!("{SCRATCH}/store"));
         let store = StoreServer::start(env.clone(), config, Arc::new(MemEngine::volatile())).await?;
         store.wait_for_leader().await;
+        let (kv, skip) = (store.kv(), PutRequest { key: "skip".into(), ..Default::default() });
+        try_join_all((0..env.random().below(FIRST_REVISION_MAX)).map(|_| kv.put(skip.clone()))).await?;
         let net = Arc::new(OperatorNet::default());
         let server =
             ApiServer::start(env.with_net(net.clone()), ApiServerConfig::new("test", &tls.key), store.kv()).await?;

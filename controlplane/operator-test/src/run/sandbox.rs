@@ -15,7 +15,11 @@ use nix::{
     mount::{mount, MsFlags},
     sched::{setns, unshare, CloneFlags},
 };
-use tokio::{io::AsyncWriteExt, process::Command};
+use tokio::{
+    io::{copy_bidirectional, duplex, AsyncWriteExt},
+    process::Command,
+    task::JoinSet,
+};
 
 use crate::{constants::SCRATCH_MIB_MAX, Job, Recording};
 
@@ -25,6 +29,9 @@ pub const SCRATCH: &str = "/run";
 pub const POD: &str = "/run/pod";
 /// The only directory whose files outlive a process. The operator and the check of the outside share it.
 pub const OUTSIDE: &str = "/run/outside";
+
+/// In flight between the API server and a webhook, in each direction.
+const PIPE_BYTES: usize = 64 << 10;
 
 /// Has `program` with `argument` carry out the job: it reads the job as one line, prints the result of
 /// [`super::execute`], and must exit when its input ends. It is the first process of its namespace, so all others end with it.
@@ -95,7 +102,13 @@ pub fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io
 
 /// The network of the newest copy of the operator. It is the API server's too, for calls of webhooks.
 #[derive(Default)]
-pub struct OperatorNet(Mutex<Option<File>>);
+pub struct OperatorNet(Mutex<Option<Network>>);
+
+struct Network {
+    namespace: File,
+    /// They end with it, because the API server would keep calling a paused copy.
+    connections: JoinSet<io::Result<(u64, u64)>>,
+}
 
 impl OperatorNet {
     /// Makes a new namespace, and runs `work` in it.
@@ -103,7 +116,8 @@ impl OperatorNet {
         on_own_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             loopback_up()?;
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(File::open("/proc/thread-self/ns/net")?);
+            let network = Network { namespace: File::open("/proc/thread-self/ns/net")?, connections: JoinSet::new() };
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(network);
             work()
         })
     }
@@ -112,14 +126,18 @@ impl OperatorNet {
 #[async_trait]
 impl Net for OperatorNet {
     async fn connect(&self, _: &str, port: u16) -> io::Result<BoxedIo> {
+        let mut network = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Network { namespace, connections } = network.as_mut().ok_or(io::ErrorKind::ConnectionRefused)?;
         let stream = on_own_thread(|| {
-            let namespace = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            setns(namespace.as_ref().ok_or(io::ErrorKind::ConnectionRefused)?, CloneFlags::CLONE_NEWNET)?;
+            setns(namespace, CloneFlags::CLONE_NEWNET)?;
             TcpStream::connect((Ipv4Addr::LOCALHOST, port))
         })?;
         stream.set_nonblocking(true)?;
         stream.set_nodelay(true)?;
-        Ok(Box::new(tokio::net::TcpStream::from_std(stream)?))
+        let (mut stream, (near, mut far)) = (tokio::net::TcpStream::from_std(stream)?, duplex(PIPE_BYTES));
+        while connections.try_join_next().is_some() {}
+        connections.spawn(async move { copy_bidirectional(&mut far, &mut stream).await });
+        Ok(Box::new(near))
     }
 
     async fn bind(&self, _: &str) -> io::Result<Box<dyn Listener>> {
