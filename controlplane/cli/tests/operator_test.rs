@@ -82,7 +82,8 @@ fn lacks_namespaces() -> bool {
 fn folder(command: &str, rest: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("operator.sh"), OPERATOR).unwrap();
-    fs::write(folder.path().join("keelstone-test.yaml"), format!("operator: {{command: {command}}}\nnodes: 0\n{rest}"))
+    let nodes = if rest.starts_with("nodes:") { "" } else { "nodes: 0" };
+    fs::write(folder.path().join("keelstone-test.yaml"), format!("operator: {{command: {command}}}\n{nodes}\n{rest}"))
         .unwrap();
     folder
 }
@@ -214,13 +215,18 @@ fn a_failure_without_faults_names_the_refused_request_and_has_a_report() {
 }
 
 #[test]
-fn the_random_address_and_port_of_a_service_are_no_finding() {
+fn a_pod_with_an_init_container_runs_and_the_random_address_and_port_of_a_service_are_no_finding() {
     if lacks_namespaces() {
         return;
     }
     let service = "{apiVersion: v1, kind: Service, metadata: {name: s}, spec: {type: NodePort, ports: [{port: 80}]}}";
     let wait = "configmaps.exists(c, c.metadata.name == 'second')";
-    let folder = folder("[sh, operator.sh]", &format!("steps:\n- wait: {wait}\n- apply: {service}"));
+    let spec = "{initContainers: [{name: i, image: i}], containers: [{name: c, image: c}]}";
+    let pod = format!(
+        "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {spec}}}\n  wait: pods[0].status.phase == 'Running'"
+    );
+    let folder =
+        folder("[sh, operator.sh]", &format!("nodes: 1\nsteps:\n- wait: {wait}\n- apply: {service}\n- apply: {pod}"));
     let plan = "[{kind: lost-answer, at: {step: 0, verb: create, resource: configmaps, nth: 2}}]";
     fs::write(folder.path().join("plan.yaml"), plan).unwrap();
     let output = command(folder.path(), &["--replay", "plan.yaml"]).output().unwrap();

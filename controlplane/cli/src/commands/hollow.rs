@@ -108,7 +108,8 @@ impl HollowNodes {
 
     pub async fn start(&self, env: &Env, number: u32, client: Client) -> Result<Agent, Failure> {
         let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
-        let runtime = Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods));
+        let runtime =
+            Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods).ending_init_containers());
         Ok(Agent::start(env.clone(), config(self, number, &pods), client, runtime).await?)
     }
 }

@@ -31,6 +31,8 @@ struct Sandbox {
     state: SandboxState,
     /// Container id to the time at which it ends by itself, and with which code.
     ends: BTreeMap<String, (i64, i32)>,
+    /// The containers that succeed at once unless their command says otherwise.
+    short: Vec<String>,
 }
 
 impl HollowMachine {
@@ -93,13 +95,26 @@ pub struct HollowRuntime {
     /// Pods get addresses `<prefix>.<n>`: `10.88.11`.
     address_prefix: String,
     on_start: Box<OnStart>,
+    ends_init_containers: bool,
 }
 
 type OnStart = dyn Fn(&SandboxSpec, &ContainerSpec) + Send + Sync;
 
 impl HollowRuntime {
     pub fn new(env: Env, machine: HollowMachine, address_prefix: &str) -> Self {
-        Self { env, machine, address_prefix: address_prefix.to_owned(), on_start: Box::new(|_, _| {}) }
+        Self {
+            env,
+            machine,
+            address_prefix: address_prefix.to_owned(),
+            on_start: Box::new(|_, _| {}),
+            ends_init_containers: false,
+        }
+    }
+
+    /// Lets init containers succeed at once, so that pods start which were not written for hollow nodes.
+    #[must_use]
+    pub fn ending_init_containers(self) -> Self {
+        Self { ends_init_containers: true, ..self }
     }
 
     /// Shows `on_start` each container that starts, with its variables and arguments as a real runtime would get them.
@@ -161,7 +176,17 @@ impl Runtime for HollowRuntime {
             created_unix_ns: now,
             containers: Vec::new(),
         };
-        state.sandboxes.insert(id.clone(), Sandbox { state: sandbox, ends: BTreeMap::new() });
+        state.sandboxes.insert(id.clone(), Sandbox { state: sandbox, ends: BTreeMap::new(), short: Vec::new() });
+        Ok(id)
+    }
+
+    async fn start_sandbox_of(&self, pod: &Pod, spec: &SandboxSpec) -> Result<String, RuntimeError> {
+        let id = self.start_sandbox(spec).await?;
+        if let Some(sandbox) = self.machine.state().sandboxes.get_mut(&id).filter(|_| self.ends_init_containers) {
+            let init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+            let ending = init.filter(|container| container.restart_policy.as_deref() != Some("Always"));
+            sandbox.short = ending.map(|container| container.name.clone()).collect();
+        }
         Ok(id)
     }
 
@@ -195,7 +220,7 @@ impl Runtime for HollowRuntime {
         let id = state.id("container");
         let sandbox = state.sandboxes.get_mut(sandbox_id);
         let sandbox = sandbox.ok_or_else(|| RuntimeError::NotFound(sandbox_id.to_owned()))?;
-        if let Some(planned) = planned {
+        if let Some(planned) = planned.or(sandbox.short.contains(&spec.name).then_some((now, 0))) {
             sandbox.ends.insert(id.clone(), planned);
         }
         sandbox.state.containers.push(ContainerState {
