@@ -215,15 +215,18 @@ fn a_failure_without_faults_names_the_refused_request_and_has_a_report() {
 }
 
 #[test]
-fn a_pod_with_an_init_container_runs_and_the_random_address_and_port_of_a_service_are_no_finding() {
+fn any_pod_is_ready_at_once_and_the_random_address_and_port_of_a_service_are_no_finding() {
     if lacks_namespaces() {
         return;
     }
     let service = "{apiVersion: v1, kind: Service, metadata: {name: s}, spec: {type: NodePort, ports: [{port: 80}]}}";
     let wait = "configmaps.exists(c, c.metadata.name == 'second')";
-    let spec = "{initContainers: [{name: i, image: i}], containers: [{name: c, image: c}]}";
+    let probe = "{tcpSocket: {port: 80}, initialDelaySeconds: 600}";
+    let spec = format!(
+        "{{initContainers: [{{name: i, image: i}}], containers: [{{name: c, image: c, readinessProbe: {probe}}}]}}"
+    );
     let pod = format!(
-        "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {spec}}}\n  wait: pods[0].status.phase == 'Running'"
+        "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {spec}}}\n  wait: pods[0].status.containerStatuses[0].ready"
     );
     let folder =
         folder("[sh, operator.sh]", &format!("nodes: 1\nsteps:\n- wait: {wait}\n- apply: {service}\n- apply: {pod}"));

@@ -63,6 +63,8 @@ pub struct HollowNodes {
     /// CPU time.
     #[arg(long, default_value_t = OBSERVE_EVERY_MS, value_parser = clap::value_parser!(u64).range(1..=OBSERVE_MS_MAX))]
     observe_every_ms: u64,
+    #[arg(skip)]
+    is_instant: bool,
 }
 
 pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
@@ -102,6 +104,11 @@ impl Default for HollowNodes {
 }
 
 impl HollowNodes {
+    /// See [`HollowRuntime::instant`].
+    pub fn instant() -> Self {
+        Self { is_instant: true, ..Self::default() }
+    }
+
     fn name(&self, number: u32) -> String {
         format!("{}{number}", self.prefix)
     }
@@ -109,7 +116,7 @@ impl HollowNodes {
     pub async fn start(&self, env: &Env, number: u32, client: Client) -> Result<Agent, Failure> {
         let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
         let runtime =
-            Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods).ending_init_containers());
+            Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods).instant(self.is_instant));
         Ok(Agent::start(env.clone(), config(self, number, &pods), client, runtime).await?)
     }
 }

@@ -15,7 +15,7 @@ use keelstone_operator_test::{
 };
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::read;
+use super::{hollow::HollowNodes, read};
 use crate::{envtest, failure::Failure};
 
 const DEFAULT_FILE: &str = "keelstone-test.yaml";
@@ -185,7 +185,7 @@ pub async fn run_one() -> Result<(), Failure> {
     let mut input = BufReader::new(tokio::io::stdin()).lines();
     let job = serde_json::from_str(&input.next_line().await?.unwrap_or_default())?;
     let start_parts = async |ControlPlane { server, nodes, certificate, account_key }: ControlPlane<'_>| {
-        let started = envtest::start_cluster(server, nodes, certificate, account_key).await;
+        let started = envtest::start_cluster(server, (nodes, HollowNodes::instant()), certificate, account_key).await;
         started.map_err(|(Failure::Failed(why) | Failure::Usage(why))| why)
     };
     tokio::select! {

@@ -98,7 +98,7 @@ pub async fn run() -> Result<(), Failure> {
     let account_key = config.service_account_key.clone();
     let server = flags.common.start(config, &plugins, &folder).await?;
     let _agents = match flags.nodes {
-        Some(nodes) => cluster::start(&server, nodes, certificate, account_key).await?,
+        Some(nodes) => cluster::start(&server, (nodes, Default::default()), certificate, account_key).await?,
         None => Vec::new(),
     };
     // Nothing is worth an orderly stop: envtest removes the data next.

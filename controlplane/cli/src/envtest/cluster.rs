@@ -16,7 +16,7 @@ use crate::{commands::hollow::HollowNodes, failure::Failure};
 /// The parts run until the process ends; the nodes for as long as their agents are kept.
 pub async fn start(
     server: &RunningApiServer,
-    nodes: u32,
+    (nodes, each): (u32, HollowNodes),
     certificate: String,
     account_key: String,
 ) -> Result<Vec<Agent>, Failure> {
@@ -42,7 +42,7 @@ pub async fn start(
     });
     let (kubelet, mut agents) = (client("kubelet"), Vec::new());
     for number in 0..nodes {
-        agents.push(HollowNodes::default().start(&env, number, kubelet.clone()).await?);
+        agents.push(each.start(&env, number, kubelet.clone()).await?);
     }
     Ok(agents)
 }

@@ -30,9 +30,11 @@ impl Run {
     /// Returns the container of each pod. The pods exist for as long as the agent is kept.
     pub async fn start_pods(self: &Arc<Self>, shipped: &Shipped) -> Result<(Agent, Vec<ContainerSpec>), String> {
         let (sender, started) = watch::channel(Vec::new());
-        let runtime = HollowRuntime::new(self.env.clone(), HollowMachine::default(), POD_ADDRESSES).observed(
-            move |sandbox, container| sender.send_modify(|all| all.push((sandbox.pod.name.clone(), container.clone()))),
-        );
+        let runtime = HollowRuntime::new(self.env.clone(), HollowMachine::default(), POD_ADDRESSES)
+            .instant(true)
+            .observed(move |sandbox, container| {
+                sender.send_modify(|all| all.push((sandbox.pod.name.clone(), container.clone())))
+            });
         let mut options = NodeOptions::default();
         options.taints.push(parse_taint("keelstone.io/operator:NoSchedule")?);
         let agent = Agent::start_with(self.env.clone(), node(), options, self.admin.clone(), Arc::new(runtime)).await;

@@ -57,6 +57,9 @@ fn seconds(value: Option<i32>, otherwise: u64) -> Duration {
 
 impl Prober {
     pub async fn run(self) {
+        if self.runtime.is_instant() {
+            return self.tell(ProbeState::Success);
+        }
         let period = seconds(self.probe.period_seconds, 10).max(Duration::from_secs(1));
         self.wait_for_begin(period).await;
         // Until the startup probe has succeeded, the others wait; then they begin at once.

@@ -95,7 +95,7 @@ pub struct HollowRuntime {
     /// Pods get addresses `<prefix>.<n>`: `10.88.11`.
     address_prefix: String,
     on_start: Box<OnStart>,
-    ends_init_containers: bool,
+    is_instant: bool,
 }
 
 type OnStart = dyn Fn(&SandboxSpec, &ContainerSpec) + Send + Sync;
@@ -107,14 +107,14 @@ impl HollowRuntime {
             machine,
             address_prefix: address_prefix.to_owned(),
             on_start: Box::new(|_, _| {}),
-            ends_init_containers: false,
+            is_instant: false,
         }
     }
 
-    /// Lets init containers succeed at once, so that pods start which were not written for hollow nodes.
+    /// Lets init containers and probes succeed at once, so that any pod becomes ready without a delay.
     #[must_use]
-    pub fn ending_init_containers(self) -> Self {
-        Self { ends_init_containers: true, ..self }
+    pub fn instant(self, is_instant: bool) -> Self {
+        Self { is_instant, ..self }
     }
 
     /// Shows `on_start` each container that starts, with its variables and arguments as a real runtime would get them.
@@ -145,6 +145,10 @@ impl HollowRuntime {
 impl Runtime for HollowRuntime {
     fn name(&self) -> &'static str {
         "hollow"
+    }
+
+    fn is_instant(&self) -> bool {
+        self.is_instant
     }
 
     async fn version(&self) -> Result<String, RuntimeError> {
@@ -182,7 +186,7 @@ impl Runtime for HollowRuntime {
 
     async fn start_sandbox_of(&self, pod: &Pod, spec: &SandboxSpec) -> Result<String, RuntimeError> {
         let id = self.start_sandbox(spec).await?;
-        if let Some(sandbox) = self.machine.state().sandboxes.get_mut(&id).filter(|_| self.ends_init_containers) {
+        if let Some(sandbox) = self.machine.state().sandboxes.get_mut(&id).filter(|_| self.is_instant) {
             let init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
             let ending = init.filter(|container| container.restart_policy.as_deref() != Some("Always"));
             sandbox.short = ending.map(|container| container.name.clone()).collect();

@@ -311,6 +311,11 @@ pub trait Runtime: Send + Sync + 'static {
         self.name() != "hollow"
     }
 
+    /// True if probes succeed without their delays and periods.
+    fn is_instant(&self) -> bool {
+        false
+    }
+
     /// Whether containers run on when the agent ends. Then the agent leaves checkpoints of their pods for the next one.
     fn outlives_agent(&self) -> bool {
         self.has_files()
