@@ -15,6 +15,14 @@ pub fn faults(run: &Recording) -> Vec<Fault> {
     let mut by_kind: BTreeMap<Kind, Vec<Fault>> = BTreeMap::new();
     let mut add =
         |kind, at: &Point, until| by_kind.entry(kind).or_default().push(Fault { kind, at: at.clone(), until });
+    // The user's changes come first, the latest of them first: a wrong view of those does the most harm.
+    let (users, others): (Vec<_>, Vec<_>) = run.events.iter().partition(|event| is_users(run, event));
+    for (place, event) in users.iter().enumerate().rev() {
+        add(Kind::Lag, &event.point, Some(event.point.step));
+        if users[place + 1..].iter().any(|later| later.key == event.key) || can_be_missed(run, event) {
+            add(Kind::Miss, &event.point, None);
+        }
+    }
     let mut writes: Vec<_> = run.writes.iter().collect();
     // A deletion at the wrong time does the most harm.
     writes.sort_by_cached_key(|write| !removes(run, write));
@@ -33,7 +41,7 @@ pub fn faults(run: &Recording) -> Vec<Fault> {
             }
         }
     }
-    run.events.iter().filter(|event| can_be_missed(run, event)).for_each(|event| add(Kind::Miss, &event.point, None));
+    others.iter().filter(|event| can_be_missed(run, event)).for_each(|event| add(Kind::Miss, &event.point, None));
     let longest = by_kind.values().map(Vec::len).max().unwrap_or(0);
     (0..longest).flat_map(|turn| by_kind.values().filter_map(move |faults| faults.get(turn).cloned())).collect()
 }
@@ -42,6 +50,12 @@ pub fn faults(run: &Recording) -> Vec<Fault> {
 fn removes(run: &Recording, write: &Write) -> bool {
     let mut changes = run.changes.iter().filter(|change| (write.before + 1..=write.after).contains(&change.revision));
     write.point.verb.starts_with("delete") || changes.any(|change| change.key == write.key && change.object.is_none())
+}
+
+/// A step's first change is its action.
+fn is_users(run: &Recording, event: &Event) -> bool {
+    let first = run.steps.range(..event.point.step).next_back().and_then(|(_, count)| run.changes.get(*count));
+    first.is_some_and(|change| change.revision == event.revision)
 }
 
 /// A state can be missed only if somebody else than the operator ends it.
@@ -107,12 +121,21 @@ mod tests {
             "failover: after step 2 to a master in the state before delete 1 of pods in step 2",
             "miss: event 1 of pods in step 2",
             "cut: at delete 1 of pods in step 2",
-            "lag: restarts after step 2 and sees that one resource as before create 1 of pods in step 1",
+            "lag: restarts after step 2 and sees that one resource as before event 1 of pods in step 2",
             "kill: after create 1 of pods in step 1",
         ];
-        assert_eq!((first, faults.len()), (expected.map(String::from).to_vec(), 12));
+        assert_eq!((first, faults.len()), (expected.map(String::from).to_vec(), 13));
         let pauses = super::faults(&Recording { has_lease: true, ..run() }).len() - faults.len();
         assert_eq!(pauses, 3);
+    }
+
+    #[test]
+    fn a_change_by_the_user_can_be_missed_although_the_operator_answers_it() {
+        let mut run = run();
+        (run.steps, run.events[1].revision) = ([(0, 0), (1, 2), (2, 3)].into(), 3);
+        let missed: Vec<_> =
+            faults(&run).into_iter().filter(|fault| fault.kind == Kind::Miss).map(|fault| fault.at).collect();
+        assert_eq!(missed, [point(1, "watch")]);
     }
 
     #[test]

@@ -95,6 +95,9 @@ impl Run {
         let mut journal = self.journal();
         let point = (is_change && revision > opened).then(|| journal.note_event(resource, &key, revision)).flatten();
         if let Some(point) = point.filter(|_| self.gate.borrow().missed.is_none()) {
+            if let Some(fault) = journal.take_fault(&point, &[Kind::Lag]) {
+                journal.scheduled.push((fault, revision - 1));
+            }
             if let Some(fault) = journal.take_fault(&point, &[Kind::Miss]) {
                 journal.note(Lane::Fault, fault.to_string());
                 self.gate.send_modify(|gate| {
