@@ -17,7 +17,9 @@ pub fn parse_time(text: &str, now: Timestamp, zone: &TimeZone) -> Result<String,
         return Ok(text.to_owned());
     }
     let span = if text == "now" { Ok(Span::new()) } else { text.parse::<Span>() };
-    if let Ok(ago) = span.and_then(|span| span.abs().to_duration(SpanRelativeTo::days_are_24_hours())) {
+    let ago = span.and_then(|span| span.abs().to_duration(SpanRelativeTo::days_are_24_hours()));
+    // jiff also reads 09:05:00 as a duration.
+    if let Some(ago) = ago.ok().filter(|_| !text.contains(':')) {
         return Ok(format!("{}ms", ago.as_millis()));
     }
     if let Ok(unix_ms) = keelstone_backup::archive::parse_time(text) {
