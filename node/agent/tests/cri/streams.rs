@@ -114,14 +114,15 @@ async fn commands_run_with_their_streams() {
     }
 
     let mut attached = socket(&agent, "/attach/default/web/main?input=1&output=1", "v5.channel.k8s.io").await;
-    say(&mut attached, b"\0hello\n").await;
+    // containerd passes on the input before it has attached the output, so an early answer can be lost.
     let answer = async {
-        while let Some(Ok(message)) = attached.next().await {
-            if message.into_data() == b"\x01heard hello\n"[..] {
+        loop {
+            say(&mut attached, b"\0hello\n").await;
+            let Ok(message) = timeout(WAIT / 20, attached.next()).await else { continue };
+            if message.unwrap().unwrap().into_data().starts_with(b"\x01heard hello\n") {
                 return;
             }
         }
-        panic!("no answer");
     };
     timeout(WAIT, answer).await.unwrap();
 
