@@ -242,5 +242,5 @@ pub(crate) const HISTORY_WAIT_MAX: Duration = Duration::from_secs(20);
 pub(crate) const HISTORY_PAGE_CHANGES_MAX: usize = 500;
 /// Past revisions whose kinds are kept ready; at the limit the least recently used one is dropped.
 pub(crate) const HISTORY_VIEWS_MAX: usize = 4;
-/// The history's memory is freed when nobody has read it for so long.
+/// Those views are dropped when nobody has read the history for so long.
 pub(crate) const HISTORY_IDLE_TIME: Duration = Duration::from_secs(15 * 60);

@@ -21,6 +21,8 @@ use tokio::time::sleep;
 /// How long a read waits for the backup to receive the newest writes. Then it does without them.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(3);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
+/// How often the backup's new changes are indexed. A request indexes those that have come since.
+const INDEX_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Serves the past from a backup directory.
 #[derive(Clone)]
@@ -35,6 +37,15 @@ impl BackupArchive {
     /// `flush` asks the backup to write its waiting changes now.
     pub fn new(env: &Env, history: History, flush: impl Fn() + Send + Sync + 'static) -> Self {
         Self { env: env.clone(), history: Arc::new(Mutex::new(history)), flush: Arc::new(flush) }
+    }
+
+    /// Never returns.
+    pub async fn keep_indexed(self) {
+        loop {
+            sleep(INDEX_INTERVAL).await;
+            // A request that needs a file which cannot be read reports that.
+            while self.read(History::prepare).await.unwrap_or(false) {}
+        }
     }
 
     async fn read<T: Send + 'static>(
@@ -83,8 +94,15 @@ impl Archive for BackupArchive {
         Arc::new(StateAt(self.clone(), revision))
     }
 
-    async fn changes(&self, below: i64, is_wanted: KeyFilter, changes_max: usize) -> ApiResult<StoredChanges> {
-        let page = self.read(move |history| history.changes(below, &*is_wanted, changes_max)).await?;
+    async fn changes(
+        &self,
+        below: i64,
+        prefix: String,
+        is_wanted: KeyFilter,
+        changes_max: usize,
+    ) -> ApiResult<StoredChanges> {
+        let page =
+            self.read(move |history| history.changes(below, prefix.as_bytes(), &*is_wanted, changes_max)).await?;
         let item = |KeyChange { key, at, before, after, .. }| {
             (moment(at), key, [before, after].map(|kv| kv.map(|kv| kv.value)))
         };
@@ -92,14 +110,6 @@ impl Archive for BackupArchive {
         stored.items = page.changes.into_iter().map(item).collect();
         (stored.gap, stored.next) = (page.gap.map(|gap| gap.into_inner()), page.oldest.map(moment));
         Ok(stored)
-    }
-
-    async fn rest(&self) {
-        let drop_indexes = |history: &mut History| {
-            history.drop_indexes();
-            Ok(())
-        };
-        drop(self.read(drop_indexes).await);
     }
 }
 

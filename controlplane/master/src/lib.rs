@@ -143,11 +143,13 @@ impl Master {
         // A perturbation plan may hold back the watches of one of the two.
         let standby = config.api.perturbation.is_none().then(Arc::default);
         let api = ApiServer::start_with_plugins(env.clone(), config.api, store.kv(), &admission_plugins).await?;
+        let stop = CancellationToken::new();
         if let Some(backup) = &config.store.backup {
             let history = History::new(Folder::new(&env, &backup.dir), store.cluster_id());
-            api.show_history(Arc::new(BackupArchive::new(&env, history, store.backup_flusher())));
+            let archive = BackupArchive::new(&env, history, store.backup_flusher());
+            api.show_history(Arc::new(archive.clone()));
+            env.spawn(stop.clone().run_until_cancelled_owned(archive.keep_indexed()));
         }
-        let stop = CancellationToken::new();
         let leading = Parts::new(&env);
         api.accompany(Arc::new(LeadingParts(leading.clone())));
         let cluster = ClusterPin::default();

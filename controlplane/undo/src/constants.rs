@@ -6,8 +6,8 @@ pub const MANAGER: &str = "keelstone-undo";
 pub const PAGE_OBJECTS_MAX: u32 = 500;
 /// Lists that run at once; an API server serves no more reads of the past at once.
 pub const LISTS_MAX: usize = 4;
-/// Writes, and reads of single objects, that run at once.
-pub const REQUESTS_MAX: usize = 16;
+/// Writes that run at once. More would delay the writes of other clients on a small master.
+pub const REQUESTS_MAX: usize = 2;
 /// How long the writes of one stage are retried, for example during a failover or until a webhook is back.
 pub const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 pub const RETRY_PAUSE: Duration = Duration::from_millis(250);

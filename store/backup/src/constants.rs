@@ -45,6 +45,10 @@ pub const PAGE_KEYS_MAX: i64 = 100;
 /// The memory of a [`History`](crate::archive::History)'s indexes, in bytes; at the limit the least recently used ones are
 /// dropped. One file's index may exceed it.
 pub const HISTORY_INDEX_BYTES_MAX: usize = 256 << 20;
+/// The indexes that are open at once, each with up to two files; at the limit the least recently used one is dropped.
+pub const HISTORY_INDEXES_MAX: usize = 128;
+/// A block of a stored index ends with the key that reaches this size, in bytes.
+pub const HISTORY_BLOCK_BYTES: usize = 4 << 10;
 /// The values in a page of the history, in bytes; the page ends with the key or revision that reaches it.
 pub const HISTORY_PAGE_BYTES_MAX: usize = 4 << 20;
 /// How often leases are compared.

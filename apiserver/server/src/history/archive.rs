@@ -21,11 +21,14 @@ pub trait Archive: Send + Sync + 'static {
 
     fn state_at(&self, revision: i64) -> Arc<dyn PastState>;
 
-    /// A page with about `changes_max` of the newest changes below a revision.
-    async fn changes(&self, below: i64, is_wanted: KeyFilter, changes_max: usize) -> ApiResult<StoredChanges>;
-
-    /// Frees the memory that makes further calls fast.
-    async fn rest(&self);
+    /// A page with about `changes_max` of the newest changes below a revision, of the wanted keys with `prefix`.
+    async fn changes(
+        &self,
+        below: i64,
+        prefix: String,
+        is_wanted: KeyFilter,
+        changes_max: usize,
+    ) -> ApiResult<StoredChanges>;
 }
 
 pub type KeyFilter = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;

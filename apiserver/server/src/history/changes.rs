@@ -74,6 +74,17 @@ impl Scope {
         is_kind && is_or_any(&self.namespace, key.namespace) && is_or_any(&self.name, key.name)
     }
 
+    /// What the keys of all these objects begin with.
+    fn prefix(&self) -> String {
+        let Self { resource: GroupResource { group, resource }, namespace, name, .. } = self;
+        let group = if group.is_empty() { "core" } else { group };
+        match resource.as_str() {
+            "" => ROOT.into(),
+            _ if namespace.is_empty() || self.resource == rights::namespaces() => format!("{ROOT}{group}/{resource}/"),
+            _ => format!("{ROOT}{group}/{resource}/{namespace}/{name}"),
+        }
+    }
+
     /// The request that would show these objects of a resource today.
     fn read(&self, context: &Context, GroupResource { group, resource }: &GroupResource) -> Attributes {
         let is_own_namespace = (group.as_str(), resource.as_str()) == ("", "namespaces") && !self.namespace.is_empty();
@@ -96,7 +107,7 @@ pub async fn answer(state: &State, context: &Context, archive: &dyn Archive, all
     };
     let wanted = scope.clone();
     let is_wanted = Arc::new(move |key: &[u8]| Key::parse(key).is_some_and(|key| wanted.has(&key)));
-    let stored = archive.changes(below, is_wanted, HISTORY_PAGE_CHANGES_MAX).await?;
+    let stored = archive.changes(below, scope.prefix(), is_wanted, HISTORY_PAGE_CHANGES_MAX).await?;
     let is_in_time = |at: &Moment| match since {
         _ if at.revision < allowed_from => false,
         Some(When::Revision(revision)) => at.revision > revision,

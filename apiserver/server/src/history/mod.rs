@@ -46,7 +46,7 @@ pub struct History {
 struct Recent {
     /// The last one was used last.
     views: VecDeque<Arc<View>>,
-    /// `None` while the history holds no memory.
+    /// `None` while no task waits to drop the views.
     used: Option<Instant>,
 }
 
@@ -112,7 +112,7 @@ pub async fn admit<'a>(state: &'a Arc<State>, context: &Context, asked: &Attribu
     let busy = || ApiStatus::too_many_requests("Too many reads of the history, please try again later.", RETRY_AFTER_S);
     let permit = permit.ok_or_else(busy)?;
     if state.history.recent().used.replace(state.env.now()).is_none() {
-        state.env.spawn(rest_when_idle(state.clone(), archive.clone()));
+        state.env.spawn(drop_views_when_idle(state.clone()));
     }
     Ok(Some(Turn { archive, allowed_from, _permit: permit }))
 }
@@ -150,8 +150,7 @@ async fn moment(archive: &dyn Archive, revision: i64) -> ApiResult<Moment> {
     archive.moment(revision).await
 }
 
-/// Frees the history's memory when nobody has used it for a while.
-async fn rest_when_idle(state: Arc<State>, archive: Arc<dyn Archive>) {
+async fn drop_views_when_idle(state: Arc<State>) {
     let mut stop = state.stop.subscribe();
     loop {
         let due = {
@@ -167,5 +166,4 @@ async fn rest_when_idle(state: Arc<State>, archive: Arc<dyn Archive>) {
             () = sleep_until(due) => {}
         }
     }
-    archive.rest().await;
 }

@@ -24,11 +24,10 @@ const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const SLOW_REVISION: i64 = 99;
 const SLOW: Duration = Duration::from_secs(30);
 
-/// An empty past, which counts the views that were made of it and its rests.
+/// An empty past, which counts the views that were made of it.
 #[derive(Default)]
 struct Counting {
     views: AtomicUsize,
-    rests: AtomicUsize,
 }
 
 struct Empty(i64);
@@ -64,12 +63,8 @@ impl Archive for Counting {
         Arc::new(Empty(revision))
     }
 
-    async fn changes(&self, _: i64, _: KeyFilter, _: usize) -> ApiResult<StoredChanges> {
+    async fn changes(&self, _: i64, _: String, _: KeyFilter, _: usize) -> ApiResult<StoredChanges> {
         Ok(StoredChanges::default())
-    }
-
-    async fn rest(&self) {
-        self.rests.fetch_add(1, Relaxed);
     }
 }
 
@@ -98,10 +93,9 @@ async fn slow_reads_of_the_past_wait_for_each_other_and_no_write_waits_for_them(
     for (revision, views) in [(1, 2), (2, 3), (3, 4), (SLOW_REVISION, 4), (4, 5), (2, 5), (1, 6)] {
         assert_eq!((read(revision).await, archive.views.load(Relaxed)), (200, views), "{revision}");
     }
-    for (minutes, rests) in [(14, 0), (2, 1)] {
+    for (minutes, views) in [(14, 6), (14, 6), (16, 7)] {
         sleep(Duration::from_secs(minutes * 60)).await;
-        assert_eq!(archive.rests.load(Relaxed), rests);
+        assert_eq!((read(1).await, archive.views.load(Relaxed)), (200, views));
     }
-    assert_eq!((read(1).await, archive.views.load(Relaxed)), (200, 7));
     server.stop().await;
 }

@@ -106,6 +106,15 @@ impl Folder {
         self.dir.join(format!("full-{revision:016x}-{unix_ms:016x}.{FULL}"))
     }
 
+    pub(super) fn indexes(&self) -> PathBuf {
+        self.dir.join("index")
+    }
+
+    /// Where the history keeps its index of a full backup or a closed segment.
+    pub(super) fn index_of(&self, file: &Path) -> PathBuf {
+        self.indexes().join(file.file_name().unwrap_or_default()).with_extension("idx")
+    }
+
     /// Where a full backup is received.
     pub fn incoming(&self, unique: u64) -> PathBuf {
         self.dir.join(format!("full-{unique:016x}.{UNFINISHED}"))

@@ -4,6 +4,7 @@
 //! full-<revision>-<unix ms>.db     an etcd snapshot file: the state at that revision
 //! log-<first revision>.seg         a closed segment: the changes from that revision on
 //! log-<first revision>.part        the segment that is being written
+//! index/                           what the history needs to find a key in those files; a cache
 //! state.json                       how far the backup is, for people
 //! lineage.json, restores.json      the clusters that a restore from here replaces
 //! owner                            the store that writes here: a later one takes over, an earlier one then stops

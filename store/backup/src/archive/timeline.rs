@@ -11,11 +11,14 @@ use crate::constants::{LAG_MAX, STRETCHES_LISTED_MAX};
 const LAG_MS_MAX: u64 = LAG_MAX.as_secs() * 1000;
 
 /// A revision that was the store's newest at a time.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, prost::Message)]
 pub(super) struct Point {
+    #[prost(int64, tag = "1")]
     pub revision: i64,
+    #[prost(uint64, tag = "2")]
     pub unix_ms: u64,
     /// It only confirms that nothing has changed.
+    #[prost(bool, tag = "3")]
     pub is_mark: bool,
 }
 

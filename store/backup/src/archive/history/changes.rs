@@ -1,13 +1,18 @@
 //! The changes in a backup, newest first.
 
-use std::{cmp::Reverse, collections::BTreeMap, ops::RangeInclusive};
+use std::{
+    cmp::Reverse,
+    collections::BTreeMap,
+    ops::{ControlFlow, RangeInclusive},
+};
 
 use bytes::Bytes;
 use keelstone_etcd_api::mvccpb::KeyValue;
 
 use super::{
     files::Listing,
-    index::{Found, Index, Kind},
+    index::Index,
+    version::{Found, Kind},
     History, Moment,
 };
 use crate::{constants::HISTORY_PAGE_BYTES_MAX, BackupError};
@@ -37,21 +42,23 @@ pub struct ChangePage {
 struct Located {
     key: Bytes,
     at: Moment,
-    kind: Kind,
+    is_creation: bool,
     /// `None` if the segment has no earlier version of the key.
     before: Option<Found>,
     after: Found,
 }
 
 impl History {
-    /// The newest changes below a revision, of the keys that `is_wanted` selects. A page reads one segment and may be empty.
-    /// It ends after `changes_max` changes or at [`HISTORY_PAGE_BYTES_MAX`], but never within a revision.
+    /// The newest changes below a revision, of the keys with `prefix` that `is_wanted` selects. A page reads one segment
+    /// and may be empty. It ends after `changes_max` changes or at [`HISTORY_PAGE_BYTES_MAX`], but never within a
+    /// revision.
     ///
     /// # Errors
     /// If the backup cannot be read.
     pub fn changes(
         &mut self,
         below: i64,
+        prefix: &[u8],
         is_wanted: &dyn Fn(&[u8]) -> bool,
         changes_max: usize,
     ) -> Result<ChangePage, BackupError> {
@@ -66,7 +73,7 @@ impl History {
             let oldest = (from > first).then(|| Moment { revision: from, unix_ms: index.time_of(from) });
             return Ok(ChangePage { gap: Some(from..=last), oldest, changes: Vec::new() });
         }
-        let (located, from) = locate(index, first.max(segment.first_revision)..=last, is_wanted, changes_max);
+        let (located, from) = locate(index, first.max(segment.first_revision)..=last, prefix, is_wanted, changes_max)?;
         let oldest = (from > first).then(|| Moment { revision: from, unix_ms: index.time_of(from) });
         match self.read_changes(&listing, located) {
             Ok(changes) => Ok(ChangePage { changes, gap: None, oldest }),
@@ -77,19 +84,22 @@ impl History {
     }
 
     fn read_changes(&mut self, listing: &Listing, located: Vec<Located>) -> Result<Vec<KeyChange>, BackupError> {
-        let open = || located.iter().filter(|change| change.before.is_none() && change.kind != Kind::Creation);
+        let open = || located.iter().filter(|change| change.before.is_none() && !change.is_creation);
         let mut earlier: BTreeMap<Bytes, Option<Found>> = open().map(|change| (change.key.clone(), None)).collect();
         // These keys have not changed between the segment's start and their change, so one revision serves for all.
         if let Some(revision) = open().map(|change| change.at.revision - 1).min() {
             self.visit(listing, revision, |index| {
                 for (key, found) in earlier.iter_mut().filter(|(_, found)| found.is_none()) {
-                    *found = index.keys.get(&**key).and_then(|versions| index.at(versions, revision));
+                    index.scan(key, |next, versions| {
+                        *found = index.at(versions, revision).filter(|_| next == key);
+                        ControlFlow::Break(())
+                    })?;
                 }
-                earlier.values().any(Option::is_none)
+                Ok(earlier.values().any(Option::is_none))
             })?;
         }
-        let read = |Located { key, at, kind, before, after }| {
-            let before = before.or_else(|| earlier.get(&key).cloned()?).filter(|_| kind != Kind::Creation);
+        let read = |Located { key, at, is_creation, before, after }| {
+            let before = before.or_else(|| earlier.get(&key).cloned()?).filter(|_| !is_creation);
             let before = before.map(|found| found.read(&key)).transpose()?.flatten();
             Ok(KeyChange { at, before, after: after.read(&key)?, key })
         };
@@ -101,27 +111,34 @@ impl History {
 fn locate(
     index: &Index,
     revisions: RangeInclusive<i64>,
+    prefix: &[u8],
     is_wanted: &dyn Fn(&[u8]) -> bool,
     changes_max: usize,
-) -> (Vec<Located>, i64) {
+) -> Result<(Vec<Located>, i64), BackupError> {
     let mut all = Vec::new();
-    for (key, versions) in index.keys.iter().filter(|(key, _)| is_wanted(key)) {
-        let within = (0..versions.len()).filter(|at| revisions.contains(&versions[*at].revision));
-        all.extend(within.map(|at| (key, &versions[..at], versions[at])));
-    }
+    index.scan(prefix, |key, versions| {
+        if !key.starts_with(prefix) {
+            return ControlFlow::Break(());
+        }
+        if is_wanted(key) {
+            let within = (0..versions.len()).filter(|at| revisions.contains(&versions[*at].revision));
+            all.extend(within.map(|at| (key.clone(), versions[..at].last().copied(), versions[at])));
+        }
+        ControlFlow::Continue(())
+    })?;
     all.sort_by_key(|(.., version)| Reverse(version.revision));
     let (mut page, mut bytes) = (Vec::<Located>::new(), 0);
     for (key, older, version) in all {
         let is_full = page.len() >= changes_max || bytes >= HISTORY_PAGE_BYTES_MAX;
         if let Some(last) = page.last().map(|last| last.at.revision).filter(|last| is_full && *last > version.revision)
         {
-            return (page, last);
+            return Ok((page, last));
         }
-        let (before, after) = (older.last().map(|before| index.found(*before)), index.found(version));
+        let (before, after) = (older.map(|before| index.found(before)), index.found(version));
         // The earlier version is not always known here, and usually has about the same size.
         bytes += after.bytes() + before.as_ref().unwrap_or(&after).bytes();
         let at = Moment { revision: version.revision, unix_ms: index.time_of(version.revision) };
-        page.push(Located { key: Bytes::copy_from_slice(key), at, kind: version.kind, before, after });
+        page.push(Located { key, at, is_creation: version.is(Kind::Creation), before, after });
     }
-    (page, *revisions.start())
+    Ok((page, *revisions.start()))
 }

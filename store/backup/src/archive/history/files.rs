@@ -1,18 +1,16 @@
 //! The files of a backup, and a cache of their indexes.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use super::index::Index;
 use crate::{
     archive::{read_progress, Folder, Full, SegmentName},
+    constants::HISTORY_INDEXES_MAX,
     BackupError,
 };
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Name {
-    Full(i64),
-    Segment(i64),
-}
 
 /// The files at one moment, oldest first.
 pub(super) struct Listing {
@@ -35,18 +33,20 @@ impl Listing {
 pub(super) struct Files {
     pub folder: Folder,
     cluster_id: u64,
-    /// Each with the number of its last use.
-    indexes: BTreeMap<Name, (u64, Index)>,
+    /// By the path that the file has once it is complete, each with the number of its last use.
+    indexes: BTreeMap<PathBuf, (u64, Index)>,
     uses: u64,
+    /// The files that [`Files::prepare`] has handled.
+    prepared: BTreeSet<PathBuf>,
     pub bytes_max: usize,
 }
 
 impl Files {
     pub fn new(folder: Folder, cluster_id: u64, bytes_max: usize) -> Self {
-        Self { folder, cluster_id, indexes: BTreeMap::new(), uses: 0, bytes_max }
+        Self { folder, cluster_id, indexes: BTreeMap::new(), uses: 0, prepared: BTreeSet::new(), bytes_max }
     }
 
-    /// Also drops the indexes of files that are gone, so that their disk space is freed.
+    /// Also drops the indexes that are suspect, and those of files that are gone, so that their disk space is freed.
     pub fn list(&mut self) -> Result<Listing, BackupError> {
         // After a restore, the directory has the old cluster's backup until the new cluster has a leader.
         let is_own = read_progress(&self.folder)?.is_none_or(|said| [0, self.cluster_id].contains(&said.cluster_id));
@@ -54,43 +54,69 @@ impl Files {
         if !is_own || listing.fulls.is_empty() {
             return Err(BackupError::refused("there is no full backup of this cluster yet"));
         }
-        self.indexes.retain(|name, _| match *name {
-            Name::Full(revision) => listing.fulls.iter().any(|full| full.revision == revision),
-            Name::Segment(first) => listing.segments.binary_search_by_key(&first, |one| one.first_revision).is_ok(),
+        let paths = self.paths(&listing);
+        self.indexes.retain(|path, (_, index)| {
+            if index.source.is_suspect() {
+                drop(self.folder.remove(&self.folder.index_of(path)));
+            }
+            paths.contains(path) && !index.source.is_suspect()
         });
+        self.prepared.retain(|path| paths.contains(path));
         Ok(listing)
     }
 
+    fn paths(&self, listing: &Listing) -> BTreeSet<PathBuf> {
+        let segments = listing.segments.iter().map(|segment| self.folder.closed_segment(segment.first_revision));
+        segments.chain(listing.fulls.iter().map(|full| full.path.clone())).collect()
+    }
+
+    /// Indexes one more complete file and returns true. When none is left, it updates the index of the open segment, and
+    /// removes the stored indexes of files that are gone.
+    pub fn prepare(&mut self) -> Result<bool, BackupError> {
+        let listing = self.list()?;
+        let mut closed = listing.segments.iter().rev().filter(|segment| !segment.is_open);
+        if let Some(segment) = closed.find(|segment| self.prepared.insert(segment.path.clone())) {
+            return self.segment(segment).map(|_| true);
+        }
+        if let Some(full) = listing.fulls.iter().rev().find(|full| self.prepared.insert(full.path.clone())) {
+            return self.full(full).map(|_| true);
+        }
+        if let Some(open) = listing.segments.last() {
+            self.segment(open)?;
+        }
+        let needed: BTreeSet<PathBuf> = self.paths(&listing).iter().map(|path| self.folder.index_of(path)).collect();
+        let stored = self.folder.disk().list(&self.folder.indexes()).unwrap_or_default();
+        stored.iter().filter(|path| !needed.contains(*path)).try_for_each(|path| self.folder.remove(path))?;
+        Ok(false)
+    }
+
     pub fn full(&mut self, full: &Full) -> Result<&Index, BackupError> {
-        let name = Name::Full(full.revision);
-        let index = match self.indexes.remove(&name) {
+        let index = match self.indexes.remove(&full.path) {
             Some((_, known)) => known,
             None => Index::of_full(&self.folder, full)?,
         };
-        Ok(self.keep(name, index))
+        Ok(self.keep(full.path.clone(), index))
     }
 
     pub fn segment(&mut self, segment: &SegmentName) -> Result<&Index, BackupError> {
-        let name = Name::Segment(segment.first_revision);
-        let known = self.indexes.remove(&name).map(|(_, index)| index);
+        let path = self.folder.closed_segment(segment.first_revision);
+        let known = self.indexes.remove(&path).map(|(_, index)| index);
         let index = Index::of_segment(&self.folder, segment, known)?;
-        Ok(self.keep(name, index))
+        Ok(self.keep(path, index))
     }
 
-    fn keep(&mut self, name: Name, index: Index) -> &Index {
-        while self.bytes() + index.bytes > self.bytes_max {
-            let Some((&unused, _)) = self.indexes.iter().min_by_key(|(_, (used, _))| *used) else { break };
+    fn keep(&mut self, path: PathBuf, index: Index) -> &Index {
+        while self.indexes.len() >= HISTORY_INDEXES_MAX || self.bytes() + index.bytes > self.bytes_max {
+            // A stored index is quickly opened again.
+            let unused = self.indexes.iter().min_by_key(|(_, (used, index))| (!index.is_stored(), *used));
+            let Some(unused) = unused.map(|(path, _)| path.clone()) else { break };
             self.indexes.remove(&unused);
         }
         self.uses += 1;
-        &self.indexes.entry(name).or_insert((self.uses, index)).1
+        &self.indexes.entry(path).or_insert((self.uses, index)).1
     }
 
     pub fn bytes(&self) -> usize {
         self.indexes.values().map(|(_, index)| index.bytes).sum()
-    }
-
-    pub fn clear(&mut self) {
-        self.indexes.clear();
     }
 }

@@ -1,11 +1,21 @@
 //! Where one file of a backup has each version of each key.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::{Bound, ControlFlow},
+    path::Path,
+    sync::Arc,
+};
 
 use bytes::Bytes;
-use keelstone_env::{DiskFile, OpenMode};
+use keelstone_env::OpenMode;
 use keelstone_etcd_api::mvccpb::KeyValue;
 
+use super::{
+    table::{Identity, Table},
+    version::{Found, Source, Version},
+};
 use crate::{
     archive::{timeline::Point, Folder, Full, SegmentHeader, SegmentName, SegmentReader},
     etcd::EtcdFile,
@@ -13,54 +23,14 @@ use crate::{
 };
 
 /// What a key costs in memory in addition to its bytes: its share of a tree node, and two allocations.
-const KEY_OVERHEAD_BYTES: usize = 96;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Creation,
-    Update,
-    Deletion,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct Version {
-    pub revision: i64,
-    pub kind: Kind,
-    offset: u64,
-    length: u32,
-    /// The file's own checksums cover whole frames, and were compared only when the index was built.
-    crc: u32,
-}
-
-/// A version together with its file, which stays readable when the backup renames or deletes it.
-#[derive(Clone)]
-pub(super) struct Found(Arc<dyn DiskFile>, Version);
-
-impl Found {
-    pub fn bytes(&self) -> usize {
-        self.1.length as usize
-    }
-
-    /// `None` for a deletion.
-    pub fn read(&self, key: &[u8]) -> Result<Option<KeyValue>, BackupError> {
-        let Self(file, version) = self;
-        if version.kind == Kind::Deletion {
-            return Ok(None);
-        }
-        let mut value = vec![0; self.bytes()];
-        file.read_exact_at(&mut value, version.offset)?;
-        if crc32c::crc32c(&value) != version.crc {
-            return Err(BackupError::damaged(format!("the value of revision {} has changed", version.revision)));
-        }
-        let key = Bytes::copy_from_slice(key);
-        Ok(Some(KeyValue { key, value: value.into(), mod_revision: version.revision, ..KeyValue::default() }))
-    }
-}
+const KEY_OVERHEAD_BYTES: usize = 128;
 
 pub(super) struct Index {
-    file: Arc<dyn DiskFile>,
+    pub source: Arc<Source>,
+    /// If there is a table, `keys` is empty.
+    table: Option<Table>,
     /// The versions of each key, oldest first.
-    pub keys: BTreeMap<Box<[u8]>, Vec<Version>>,
+    keys: BTreeMap<Bytes, Vec<Version>>,
     /// The file has every change up to this revision.
     pub through: i64,
     pub points: Vec<Point>,
@@ -68,23 +38,30 @@ pub(super) struct Index {
     pub bytes: usize,
     /// For a segment: its header, and the position of its next frame.
     rest: Option<(SegmentHeader, (u64, u32))>,
-    /// The segment was closed, so it cannot grow.
+    /// The segment's last frame was read.
+    is_sealed: bool,
+    /// The file cannot grow.
     is_complete: bool,
 }
 
 impl Index {
-    fn new(file: Arc<dyn DiskFile>, through: i64) -> Self {
-        Self { file, keys: BTreeMap::new(), through, points: Vec::new(), bytes: 0, rest: None, is_complete: false }
+    fn new(source: Arc<Source>, through: i64) -> Self {
+        let (table, keys, points) = (None, BTreeMap::new(), Vec::new());
+        Self { source, table, keys, through, points, bytes: 0, rest: None, is_sealed: false, is_complete: false }
     }
 
     pub fn of_full(folder: &Folder, full: &Full) -> Result<Self, BackupError> {
-        let file = open(folder, &full.path)?;
-        let (snapshot, mut index) = (EtcdFile::from_file(file.clone(), false)?, Self::new(file, full.revision));
+        let source = open(folder, &full.path)?;
+        if let Some(stored) = Self::load(folder, &full.path, &source) {
+            return Ok(stored);
+        }
+        let (snapshot, mut index) =
+            (EtcdFile::from_file(source.file.clone(), false)?, Self::new(source, full.revision));
         let mut rows = snapshot.rows();
         while let Some(row) = rows.next()? {
             index.add(&row.kv, rows.offset_of(&row.kv.value));
         }
-        Ok(index)
+        Ok(index.stored(folder, &full.path))
     }
 
     /// Reads a segment as far as it is intact. `known` is an earlier index of the segment with this name.
@@ -95,9 +72,12 @@ impl Index {
         };
         // It may have been closed since the directory was listed.
         let closed = |error| open(folder, &folder.closed_segment(name.first_revision)).map_err(|_| error);
-        let file = open(folder, &name.path).or_else(closed)?;
-        let empty = Self::new(file.clone(), name.first_revision - 1);
-        let mut reader = match SegmentReader::from_file(file, name.is_open) {
+        let source = open(folder, &name.path).or_else(closed)?;
+        if let Some(stored) = Self::load(folder, &name.path, &source) {
+            return Ok(stored);
+        }
+        let empty = Self::new(source.clone(), name.first_revision - 1);
+        let mut reader = match SegmentReader::from_file(source.file.clone(), name.is_open) {
             Err(BackupError::Damaged(_)) => return Ok(empty),
             opened => opened?,
         };
@@ -113,33 +93,66 @@ impl Index {
             for kv in frame.changes.iter().filter_map(|change| change.kv.as_ref()) {
                 index.add(kv, reader.offset_of(&kv.value));
             }
-            index.through = frame.through;
+            (index.through, index.is_sealed) = (frame.through, frame.sealed);
             index.points.extend(Point::of(&frame));
             index.bytes += size_of::<Point>();
         }
         (index.rest, index.is_complete) = (Some((reader.header(), reader.position())), !name.is_open);
-        Ok(index)
+        // The index of a damaged segment is not stored, because an operator may put the intact file back.
+        Ok(if index.is_complete && index.is_sealed { index.stored(folder, &name.path) } else { index })
+    }
+
+    fn load(folder: &Folder, path: &Path, source: &Arc<Source>) -> Option<Self> {
+        let file = folder.disk().open(&folder.index_of(path), OpenMode::Read).ok()?;
+        let (table, through, points) = Table::open(file, Identity::of(&*source.file).ok()?)?;
+        let bytes = table.bytes() + size_of_val(&*points);
+        Some(Self { table: Some(table), points, bytes, is_complete: true, ..Self::new(source.clone(), through) })
+    }
+
+    /// Moves the index from memory to the disk. If that fails, it stays in memory.
+    fn stored(self, folder: &Folder, path: &Path) -> Self {
+        let store = || -> io::Result<()> {
+            let table = Table::encode(Identity::of(&*self.source.file)?, self.through, &self.points, &self.keys);
+            folder.disk().create_dir_all(&folder.indexes())?;
+            folder.disk().write_atomically(&folder.index_of(path), &table)
+        };
+        if let Err(error) = store() {
+            tracing::warn!(file = %path.display(), %error, "cannot store the index of a backup file: the history is slower");
+        }
+        Self::load(folder, path, &self.source).unwrap_or(self)
+    }
+
+    pub fn is_stored(&self) -> bool {
+        self.table.is_some()
     }
 
     fn add(&mut self, kv: &KeyValue, offset: u64) {
-        let kind = match kv.version {
-            0 => Kind::Deletion,
-            1 => Kind::Creation,
-            _ => Kind::Update,
-        };
-        // Frames and pages are far smaller than 4 GiB.
-        let (length, crc) = (kv.value.len() as u32, crc32c::crc32c(&kv.value));
-        let version = Version { revision: kv.mod_revision, kind, offset, length, crc };
+        let version = Version::of(kv, offset);
         self.bytes += size_of::<Version>();
-        if let Some(versions) = self.keys.get_mut(&*kv.key) {
+        if let Some(versions) = self.keys.get_mut(&kv.key) {
             return versions.push(version);
         }
         self.bytes += kv.key.len() + KEY_OVERHEAD_BYTES;
-        self.keys.insert((*kv.key).into(), vec![version]);
+        // A slice would keep the whole frame in memory.
+        self.keys.insert(Bytes::copy_from_slice(&kv.key), vec![version]);
+    }
+
+    /// Passes the keys from `start` on to `each`, with their versions, until it breaks.
+    pub fn scan(
+        &self,
+        start: &[u8],
+        mut each: impl FnMut(&Bytes, &[Version]) -> ControlFlow<()>,
+    ) -> Result<(), BackupError> {
+        let Some(table) = &self.table else {
+            let mut keys = self.keys.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+            keys.find(|(key, versions)| each(key, versions).is_break());
+            return Ok(());
+        };
+        table.scan(start, each).ok_or_else(|| self.source.suspect("the index of a file has changed".into()))
     }
 
     pub fn found(&self, version: Version) -> Found {
-        Found(self.file.clone(), version)
+        Found(self.source.clone(), version)
     }
 
     /// The last of a key's `versions` that is not later than `revision`.
@@ -155,6 +168,6 @@ impl Index {
     }
 }
 
-fn open(folder: &Folder, path: &Path) -> Result<Arc<dyn DiskFile>, BackupError> {
-    Ok(folder.disk().open(path, OpenMode::Read).map_err(BackupError::at(path))?.into())
+fn open(folder: &Folder, path: &Path) -> Result<Arc<Source>, BackupError> {
+    Ok(Source::new(folder.disk().open(path, OpenMode::Read).map_err(BackupError::at(path))?.into()))
 }

@@ -1,12 +1,14 @@
 //! Reads past states and changes from a backup directory, without restoring it and while it is being written.
 //!
-//! A file is indexed when it is first needed. The indexes are only in memory, so this adds no format.
+//! Each complete file has an index in the directory `index`. That is a cache: a missing or damaged index is built again.
 
 mod changes;
 mod files;
 mod index;
+mod table;
+mod version;
 
-use std::{collections::BTreeMap, ops::Bound};
+use std::{collections::BTreeMap, ops::ControlFlow};
 
 use bytes::Bytes;
 use keelstone_etcd_api::mvccpb::KeyValue;
@@ -14,7 +16,8 @@ use keelstone_etcd_api::mvccpb::KeyValue;
 pub use self::changes::{ChangePage, KeyChange};
 use self::{
     files::{Files, Listing},
-    index::{Found, Index},
+    index::Index,
+    version::Found,
 };
 use super::{format_time, plan::timeline, timeline::Point, Folder, SegmentName, SegmentReader};
 use crate::{
@@ -53,9 +56,12 @@ impl History {
         self.files.bytes()
     }
 
-    /// Frees that memory.
-    pub fn drop_indexes(&mut self) {
-        self.files.clear();
+    /// Indexes one file, so that no later call must wait for that. Returns true if more may be left.
+    ///
+    /// # Errors
+    /// If there is no backup yet, or that file cannot be read. The next call continues with the next file.
+    pub fn prepare(&mut self) -> Result<bool, BackupError> {
+        self.files.prepare()
     }
 
     /// The oldest state, and the newest revision.
@@ -118,17 +124,22 @@ impl History {
         let (listing, keys_max) = (self.files.list()?, keys_max.max(1));
         let is_one_key = end.strip_suffix(b"\0") == Some(start);
         // Deleted keys are among them, because they hide the versions in older files.
-        let mut newest: BTreeMap<Box<[u8]>, Found> = BTreeMap::new();
+        let mut newest: BTreeMap<Bytes, Found> = BTreeMap::new();
         self.visit(&listing, revision, |index| {
-            let keys = index.keys.range::<[u8], _>((Bound::Included(start), Bound::Excluded(end.max(start))));
-            let found = keys.filter_map(|(key, versions)| Some((key, index.at(versions, revision)?)));
-            for (key, found) in found.take(keys_max) {
-                newest.entry(key.clone()).or_insert(found);
-            }
-            while newest.len() > keys_max {
-                newest.pop_last();
-            }
-            !is_one_key || newest.is_empty()
+            index.scan(start, |key, versions| {
+                let last = newest.last_key_value().filter(|_| newest.len() == keys_max);
+                if *key >= end || last.is_some_and(|(last, _)| key >= last) {
+                    return ControlFlow::Break(());
+                }
+                if let Some(found) = index.at(versions, revision) {
+                    newest.entry(key.clone()).or_insert(found);
+                }
+                if newest.len() > keys_max {
+                    newest.pop_last();
+                }
+                ControlFlow::Continue(())
+            })?;
+            Ok(!is_one_key || newest.is_empty())
         })?;
         let (mut page, mut bytes) = (Vec::new(), 0);
         for ((key, found), count) in newest.iter().zip(1..) {
@@ -146,7 +157,7 @@ impl History {
         &mut self,
         listing: &Listing,
         revision: i64,
-        mut each: impl FnMut(&Index) -> bool,
+        mut each: impl FnMut(&Index) -> Result<bool, BackupError>,
     ) -> Result<(), BackupError> {
         let mut needed = revision;
         for full in listing.fulls.iter().rev().filter(|full| full.revision <= revision) {
@@ -156,16 +167,13 @@ impl History {
                 if index.through < needed {
                     return Err(uncovered(listing, revision));
                 }
-                if !each(index) {
+                if !each(index)? {
                     return Ok(());
                 }
                 needed = segment.first_revision - 1;
             }
             match self.files.full(full) {
-                Ok(index) => {
-                    each(index);
-                    return Ok(());
-                }
+                Ok(index) => return each(index).map(drop),
                 // The full backup before it and more of the log have the same state.
                 Err(BackupError::Damaged(what)) => {
                     tracing::warn!(file = %full.path.display(), what, "a full backup is damaged");
