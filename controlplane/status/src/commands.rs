@@ -46,7 +46,7 @@ impl Installation {
 
 /// People paste these commands into a shell.
 pub fn shell_word(text: &str) -> String {
-    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c)) {
+    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:=,".contains(c)) && !text.is_empty() {
         true => text.to_owned(),
         false => format!("'{}'", text.replace('\'', r"'\''")),
     }

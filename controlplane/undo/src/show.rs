@@ -33,14 +33,6 @@ pub fn plain(text: &str) -> String {
     text.chars().map(escaped).collect()
 }
 
-/// One word of a shell command.
-pub fn quoted(word: &str) -> String {
-    match word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,".contains(c)) && !word.is_empty() {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
-}
-
 /// A unified diff of two objects as YAML. Null stands for no object.
 fn diff(before: &Value, after: &Value) -> String {
     let yaml = |object: &Value| match object {
@@ -145,7 +137,5 @@ mod tests {
     #[test]
     fn names_stay_text_in_a_terminal_and_in_a_shell() {
         assert_eq!(plain("a\u{1b}[2Jb\r\n"), "a\\u{1b}[2Jb\\r\n");
-        assert_eq!(quoted("role/system:reader"), "role/system:reader");
-        assert_eq!(quoted("role/a'; rm $x"), r"'role/a'\''; rm $x'");
     }
 }

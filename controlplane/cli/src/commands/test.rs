@@ -13,6 +13,7 @@ use keelstone_operator_test::{
     run::{execute, in_sandbox, ControlPlane},
     Job, Kind, Outcome, Recording, Results, Runner, Search, Spec,
 };
+use keelstone_status::shell_word;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::{hollow::HollowNodes, read};
@@ -148,7 +149,8 @@ impl TestArguments {
     }
 
     fn replay_command(&self, number: usize) -> String {
-        format!("keelstone test {} --replay {}", quoted(&self.file), quoted(&self.plan(number)))
+        let [file, plan] = [&self.file, &self.plan(number)].map(|path| shell_word(&path.to_string_lossy()));
+        format!("keelstone test {file} --replay {plan}")
     }
 
     fn print(&self, outcome: &Outcome) {
@@ -168,15 +170,6 @@ impl TestArguments {
         let name = self.file.to_string_lossy();
         fs::write(self.output.join("junit.xml"), report::junit(&name, &results.outcome))?;
         fs::write(self.output.join("report.html"), report::page(&name, results, |number| self.replay_command(number)))
-    }
-}
-
-/// For a shell.
-fn quoted(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    match text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
-        true => text.into_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 

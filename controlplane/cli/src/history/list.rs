@@ -121,7 +121,11 @@ impl Listing<'_> {
         let (zone, is_one_object) = (&self.session.zone, !self.query.name.is_empty());
         let is_undoable = is_one_object || change.resource == "namespaces" && change.action == Action::Deleting;
         if let Some(revision) = show::revision_before(change).filter(|_| is_undoable && self.undo.is_none()) {
-            let command = self.session.undo_command(&show::quoted(&show::name(change)), &change.namespace, revision);
+            let command = self.session.undo_command(
+                &keelstone_status::shell_word(&show::name(change)),
+                &change.namespace,
+                revision,
+            );
             self.undo = Some(format!("To undo revision {}: {command}", change.at.revision));
         }
         self.count += 1;

@@ -40,7 +40,8 @@ impl Common {
         let servers = Servers::connect(&self.kubeconfig).await?;
         let namespace = self.namespace.clone().unwrap_or_else(|| servers.namespace().unwrap_or("default").to_owned());
         let each = servers.each.into_iter().map(|server| Arc::new(server) as Arc<dyn Transport>).collect();
-        let flags = self.kubeconfig.words()?.into_iter().map(|word| format!(" {}", show::quoted(&word)));
+        let flags =
+            self.kubeconfig.words()?.into_iter().map(|word| format!(" {}", keelstone_status::shell_word(&word)));
         Ok(Session {
             cluster: Cluster::new(&Env::os(), servers.any, each),
             namespace,
@@ -58,7 +59,11 @@ impl Session {
 
     /// `selection` is quoted already. `namespace` may be empty.
     fn undo_command(&self, selection: &str, namespace: &str, revision: i64) -> String {
-        let namespace = if namespace.is_empty() { String::new() } else { format!(" -n {}", show::quoted(namespace)) };
+        let namespace = if namespace.is_empty() {
+            String::new()
+        } else {
+            format!(" -n {}", keelstone_status::shell_word(namespace))
+        };
         format!("keelstone undo {selection}{namespace} --to {revision}{}", self.flags)
     }
 }

@@ -67,7 +67,8 @@ pub async fn run(arguments: UndoArguments) -> Result<u8, Failure> {
     }
     // Before the writes, because an interrupted undo may have to be undone too.
     let selector = arguments.selector.iter().flat_map(|selector| ["-l", selector]);
-    let words = Vec::from_iter(arguments.object.iter().map(String::as_str).chain(selector).map(show::quoted));
+    let words =
+        Vec::from_iter(arguments.object.iter().map(String::as_str).chain(selector).map(keelstone_status::shell_word));
     let namespace = arguments.common.namespace.as_deref().unwrap_or_default();
     let command = |revision| session.undo_command(&words.join(" "), namespace, revision);
     let prune = if plan.steps.iter().any(|step| step.before.is_null()) { " --prune" } else { "" };
