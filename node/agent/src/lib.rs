@@ -34,6 +34,7 @@ mod objects;
 mod offer;
 mod oom;
 mod options;
+pub mod overlay;
 mod plugins;
 pub mod pod;
 mod pod_resources;

@@ -15,6 +15,8 @@ use std::{
 pub use image::BUSYBOX_IMAGE;
 pub use sweep::{clean, end_containers};
 
+pub use crate::mounts::below as mounts_below;
+
 /// The image of a pod's sandbox.
 pub const SANDBOX_IMAGE: &str = "keelstone.local/pause:1";
 

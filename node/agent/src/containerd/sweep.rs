@@ -127,7 +127,10 @@ pub fn clean(cluster_dir: &Path, worker: &str) {
     let containerd = Containerd::new(cluster_dir, worker, "");
     let run = containerd.run_dir();
     let root = cluster_dir.join(worker);
-    for left in [run.clone(), root.join("pods"), root.join("memory"), root.join("kubelet")] {
+    for left in [run.clone(), root.join("pods"), root.join("memory"), root.join("kubelet")]
+        .into_iter()
+        .filter(|dir| dir.exists())
+    {
         if let Err(error) = mounts::undo_below(&left) {
             tracing::warn!(dir = %left.display(), %error, "something is still mounted");
         }

@@ -29,6 +29,23 @@ pub fn lacks(pod: &Pod) -> Option<String> {
         })
 }
 
+/// What the pod asks for that only an agent with root does.
+pub fn without_root(pod: &Pod) -> Option<String> {
+    let spec = pod.spec.as_ref()?;
+    let of_pod = spec.security_context.clone().unwrap_or_default();
+    let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
+    let of_containers: Vec<_> = containers.filter_map(|container| container.security_context.as_ref()).collect();
+    let mut ids = (of_containers.iter().flat_map(|own| [own.run_as_user, own.run_as_group]))
+        .chain([of_pod.run_as_user, of_pod.run_as_group, of_pod.fs_group])
+        .flatten()
+        .chain(of_pod.supplemental_groups.into_iter().flatten());
+    if ids.any(|id| id != 0) {
+        return Some("other users and groups, unless the agent runs as root".into());
+    }
+    let is_read_only = of_containers.iter().any(|own| own.read_only_root_filesystem == Some(true));
+    is_read_only.then(|| "a read-only root file system, unless the agent runs as root".into())
+}
+
 fn confines(profile: Option<&AppArmorProfile>) -> bool {
     profile.is_some_and(|p| p.type_ != "Unconfined")
 }

@@ -16,6 +16,7 @@
 mod lacks;
 mod network;
 mod record;
+mod root;
 mod shim;
 
 use std::{
@@ -56,6 +57,12 @@ pub struct ProcessRuntime {
     network: network::Network,
     /// Held from the choice of a pod's address until its sandbox's record has it.
     connecting: tokio::sync::Mutex<()>,
+}
+
+/// This process is root only in a user namespace that has no other user.
+fn is_rootless() -> bool {
+    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    matches!(map.split_whitespace().collect::<Vec<_>>()[..], [_, _, "1"])
 }
 
 fn failed(error: impl std::fmt::Display) -> RuntimeError {
@@ -194,7 +201,7 @@ impl Runtime for ProcessRuntime {
     }
 
     fn lacks(&self, pod: &k8s_openapi::api::core::v1::Pod) -> Option<String> {
-        lacks::lacks(pod)
+        lacks::lacks(pod).or_else(|| lacks::without_root(pod).filter(|_| is_rootless()))
     }
 
     async fn version(&self) -> Result<String, RuntimeError> {
@@ -343,8 +350,11 @@ impl Runtime for ProcessRuntime {
         let started = started.filter(|s| s.process.runs()).ok_or_else(|| RuntimeError::NotFound(id.to_owned()))?;
         // util-linux enters the container's namespaces and its root.
         let mut nsenter = tokio::process::Command::new("nsenter");
-        nsenter.args(["-t", &started.process.pid.to_string(), "-m", "-u", "-i", "-p", "-n", "-r", "-w", "--"]);
-        nsenter.args(command).stdin(Stdio::null()).kill_on_drop(true);
+        nsenter.args(["-t", &started.process.pid.to_string(), "-m", "-u", "-i", "-p", "-r", "-w"]);
+        // Only root may enter the host's network, even from within it.
+        let spec: Option<ContainerRecord> = record::read(&dir.join("spec.json"));
+        nsenter.args(spec.is_none_or(|spec| !spec.network_namespace.is_empty()).then_some("-n"));
+        nsenter.arg("--").args(command).stdin(Stdio::null()).kill_on_drop(true);
         // SAFETY: between fork and exec; umask(2) takes no lock and touches no memory.
         unsafe {
             nsenter.pre_exec(|| {

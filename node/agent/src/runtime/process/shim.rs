@@ -25,10 +25,11 @@ use nix::{
 };
 
 use super::{
+    is_rootless,
     record::{self, ContainerRecord, Exit, Process, Started},
-    USUAL_UMASK,
+    root, USUAL_UMASK,
 };
-use crate::{constants::LOG_LINE_BYTES_MAX, mounts};
+use crate::constants::LOG_LINE_BYTES_MAX;
 
 /// Runs the container of the folder `dir` to its end. The exit code is the shim's own: 0 unless the
 /// container could not be started.
@@ -88,78 +89,12 @@ fn prepare(dir: &Path, spec: &ContainerRecord) -> io::Result<PathBuf> {
     unshare(own)?;
     let nothing: Option<&str> = None;
     mount(nothing, "/", nothing, MsFlags::MS_REC | MsFlags::MS_PRIVATE, nothing)?;
-    // The scratch layer is in memory: a layer on the host's own file system would lie within what it covers.
-    let scratch = dir.join("scratch");
-    fs::create_dir_all(&scratch)?;
-    mount(Some("tmpfs"), &scratch, Some("tmpfs"), MsFlags::empty(), nothing)?;
-    let (upper, work, root) = (scratch.join("upper"), scratch.join("work"), scratch.join("root"));
-    for folder in [&upper, &work, &root] {
-        fs::create_dir_all(folder)?;
-    }
-    let layers = format!("lowerdir=/,upperdir={},workdir={}", upper.display(), work.display());
-    mount(Some("overlay"), &root, Some("overlay"), MsFlags::empty(), Some(layers.as_str()))?;
-    fs::create_dir_all(root.join("sys"))?;
-    mounts::bind(Path::new("/sys"), &root.join("sys"))?;
-    devices(&scratch, &root.join("dev"))?;
-    fs::create_dir_all(root.join("proc"))?;
-    let tmp = root.join("tmp");
-    fs::create_dir_all(&tmp)?;
-    mount(Some("tmpfs"), &tmp, Some("tmpfs"), MsFlags::empty(), Some("mode=1777"))?;
-    // Outer mounts first: they would cover the inner ones.
-    let mut volumes: Vec<_> = spec.mounts.iter().collect();
-    volumes.sort_by_key(|volume| Path::new("/").join(&volume.container_path));
-    for volume in volumes {
-        bind(&root, volume)?;
-    }
-    if spec.read_only_root {
-        let again = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
-        mount(nothing, &root, nothing, MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY, nothing)
-            .or_else(|_| mount(nothing, &root, nothing, again, nothing))?;
-    }
+    let root = root::mount(&dir.join("scratch"), spec)?;
     // SAFETY: the pointer and the length are of one live string.
     if unsafe { libc::sethostname(spec.hostname.as_ptr().cast(), spec.hostname.len()) } != 0 {
         return Err(io::Error::last_os_error());
     }
     Ok(root)
-}
-
-/// The host's devices, in a layer of the container's own: files that it is given there do not come to the host.
-fn devices(scratch: &Path, to: &Path) -> io::Result<()> {
-    let (upper, work) = (scratch.join("devices"), scratch.join("devices-work"));
-    for folder in [&upper, &work, to] {
-        fs::create_dir_all(folder)?;
-    }
-    let host = Path::new("/dev");
-    let layers = format!("lowerdir=/dev,upperdir={},workdir={}", upper.display(), work.display());
-    mount(Some("overlay"), to, Some("overlay"), MsFlags::empty(), Some(layers.as_str()))?;
-    // Terminals, shared memory and the like are mounts of their own. What lies below one of them comes with it.
-    let mut inside: Vec<PathBuf> = mounts::below(host)?.into_iter().filter(|point| point != host).collect();
-    inside.sort();
-    inside.dedup_by(|point, above| point.starts_with(above));
-    for point in inside {
-        let at = to.join(point.strip_prefix(host).unwrap_or(&point));
-        if at.exists() {
-            mounts::bind(&point, &at)?;
-        }
-    }
-    Ok(())
-}
-
-fn bind(root: &Path, volume: &record::MountRecord) -> io::Result<()> {
-    let to = root.join(volume.container_path.trim_start_matches('/'));
-    if volume.host_path.is_dir() {
-        fs::create_dir_all(&to)?;
-    } else if !to.exists() {
-        fs::create_dir_all(to.parent().unwrap_or(root))?;
-        fs::File::create(&to)?;
-    }
-    mounts::bind(&volume.host_path, &to)?;
-    if volume.read_only {
-        let nothing: Option<&str> = None;
-        let again = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
-        mount(nothing, &to, nothing, again, nothing)?;
-    }
-    Ok(())
 }
 
 fn command(spec: &ContainerRecord, root: PathBuf) -> Command {
@@ -171,6 +106,8 @@ fn command(spec: &ContainerRecord, root: PathBuf) -> Command {
     let (user, group) = (spec.user.map(Uid::from_raw), spec.group.map(Gid::from_raw));
     let no_new_privileges = spec.no_new_privileges;
     let groups: Vec<Gid> = spec.supplemental_groups.iter().map(|g| Gid::from_raw(*g)).collect();
+    // Without root there is only one user and one group, and the call is forbidden.
+    let sets_groups = !is_rootless() && (user.is_some() || group.is_some() || !groups.is_empty());
     let enter = move || -> io::Result<()> {
         let nothing: Option<&str> = None;
         // The container never outlives its supervisor unseen.
@@ -182,7 +119,7 @@ fn command(spec: &ContainerRecord, root: PathBuf) -> Command {
         chdir(folder.as_str())?;
         // Now in the new PID namespace: /proc shows it.
         mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), nothing)?;
-        if user.is_some() || group.is_some() || !groups.is_empty() {
+        if sets_groups {
             setgroups(&groups)?;
         }
         if let Some(group) = group {
