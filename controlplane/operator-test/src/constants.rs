@@ -24,6 +24,8 @@ pub const VALUE_CHARS_MAX: usize = 120;
 pub const LOG_BYTES_MAX: usize = 16 << 10;
 /// The file system in memory that holds a run's store, the operator's log and its temporary files.
 pub const SCRATCH_MIB_MAX: u32 = 1024;
+/// The operator's open connections to the API, and those to its outside server; more wait. Each watch needs one.
+pub(crate) const CONNECTIONS_MAX: usize = 512;
 pub const NODES_MAX: u32 = 100;
 /// A run's store starts at a random revision up to this, so that a field with a copy of one is learned as random.
 pub(crate) const FIRST_REVISION_MAX: u64 = 64;

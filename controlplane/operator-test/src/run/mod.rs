@@ -4,6 +4,7 @@
 mod certificates;
 mod clock;
 mod cluster;
+mod connections;
 mod expression;
 mod journal;
 mod objects;

@@ -7,11 +7,11 @@ use tokio::{
     io::{copy_bidirectional, AsyncWriteExt},
     net::{TcpListener, TcpStream},
     process::{Child, Command},
-    task::JoinSet,
     time::sleep,
 };
 
 use super::{
+    connections,
     operator::{append_to_log, last_words},
     process::without_proxies,
     root::View,
@@ -19,7 +19,7 @@ use super::{
     Run, Stop,
 };
 use crate::{
-    constants::SLOW_POLL_INTERVAL,
+    constants::{CONNECTIONS_MAX, SLOW_POLL_INTERVAL},
     fields::shorten,
     recording::{objects, plural},
     Violation,
@@ -101,11 +101,8 @@ impl Run {
 
 /// Passes the connections from the operator's network on to the same port of the server.
 pub async fn forward(listener: TcpListener, port: u16) {
-    let mut connections = JoinSet::new();
-    while let Ok((mut operator, _)) = listener.accept().await {
-        while connections.try_join_next().is_some() {}
-        connections.spawn(async move {
-            copy_bidirectional(&mut operator, &mut TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?).await
-        });
-    }
+    let each = |mut operator| async move {
+        copy_bidirectional(&mut operator, &mut TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?).await
+    };
+    connections::serve(listener, CONNECTIONS_MAX, each).await;
 }

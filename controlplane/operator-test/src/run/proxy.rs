@@ -11,10 +11,11 @@ use keelstone_apiserver::{constants::REQUEST_BYTES_MAX, Body, BoxError, Query, R
 use keelstone_env::TlsAcceptor;
 use keelstone_machinery::{codec, gvk::GroupResource, meta, percent, status::ApiStatus};
 use serde_json::{json, Value};
-use tokio::{net::TcpListener, task::JoinSet};
+use tokio::net::{TcpListener, TcpStream};
 
-use super::{cluster::LEADER_ANNOTATION, operator::Command, websocket::Switch, Run};
+use super::{cluster::LEADER_ANNOTATION, connections, operator::Command, websocket::Switch, Run};
 use crate::{
+    constants::CONNECTIONS_MAX,
     fields::shorten,
     recording::{key, Lane, Write},
     Kind, Point,
@@ -72,11 +73,9 @@ impl Run {
     }
 
     pub async fn serve(self: Arc<Self>, listener: TcpListener, tls: Arc<dyn TlsAcceptor>) {
-        let mut connections = JoinSet::new();
-        while let Ok((stream, _)) = listener.accept().await {
-            while connections.try_join_next().is_some() {}
+        let each = |stream: TcpStream| {
             let (run, tls) = (self.clone(), tls.clone());
-            connections.spawn(async move {
+            async move {
                 let serving = async {
                     stream.set_nodelay(true)?;
                     let io = TokioIo::new(tls.accept(Box::new(stream)).await?.io);
@@ -91,8 +90,9 @@ impl Run {
                     // A connection that breaks is the operator's business.
                     _ = serving => {}
                 }
-            });
-        }
+            }
+        };
+        connections::serve(listener, CONNECTIONS_MAX, each).await;
     }
 
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, BoxError> {

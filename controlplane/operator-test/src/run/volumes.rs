@@ -10,6 +10,7 @@ use std::{
 
 use base64::{engine::general_purpose::STANDARD, Engine};
 use http::Method;
+use keelstone_client::ClientError;
 use serde_json::Value;
 
 use super::{process::TOKEN, sandbox::POD, Run};
@@ -33,15 +34,19 @@ pub fn mounts(shipped: &Shipped) -> impl Iterator<Item = (PathBuf, Option<PathBu
 
 impl Run {
     pub async fn provide_volumes(self: &Arc<Self>, shipped: &Shipped, pod: &str) -> Result<(), String> {
-        let (run, shipped, pod) = (self.clone(), shipped.clone(), self.get(shipped, "pods", pod).await);
+        let unreadable = |error| format!("the sources of the operator's volumes cannot be read: {error}");
+        let (run, shipped, pod) =
+            (self.clone(), shipped.clone(), self.get(shipped, "pods", pod).await.map_err(unreadable)?);
         let mut written = Files::new();
         let first = with_files(&shipped).try_for_each(|volume| fs::create_dir_all(directory(volume)));
-        let first = first.and(write(self.files(&shipped, &pod).await, &mut written));
+        let first = first.and(write(self.files(&shipped, &pod).await.map_err(unreadable)?, &mut written));
         first.map_err(|error| format!("the operator's volumes cannot be written: {error}"))?;
         self.env.spawn(async move {
             loop {
                 tokio::time::sleep(SLOW_POLL_INTERVAL).await;
-                if let Err(error) = write(run.files(&shipped, &pod).await, &mut written) {
+                // As with a kubelet, the files stay while their sources cannot be read.
+                let Ok(files) = run.files(&shipped, &pod).await else { continue };
+                if let Err(error) = write(files, &mut written) {
                     run.journal().gap = Some(format!("the operator's volumes cannot be updated: {error}"));
                 }
             }
@@ -49,27 +54,30 @@ impl Run {
         Ok(())
     }
 
-    async fn files(&self, shipped: &Shipped, pod: &Value) -> Files {
+    async fn files(&self, shipped: &Shipped, pod: &Value) -> Result<Files, ClientError> {
         let mut files = Files::new();
         for volume in with_files(shipped) {
             for source in items(&volume["projected"]["sources"]).chain([volume]) {
                 let mut found = of_pod(source, pod);
                 for (field, resource) in [("configMap", "configmaps"), ("secret", "secrets")] {
                     if let Some(name) = source[field]["name"].as_str().or(source[field]["secretName"].as_str()) {
-                        found.extend(of_object(&source[field], &self.get(shipped, resource, name).await));
+                        found.extend(of_object(&source[field], &self.get(shipped, resource, name).await?));
                     }
                 }
                 files.extend(found.into_iter().map(|(path, content)| (directory(volume).join(path), content)));
             }
         }
-        files
+        Ok(files)
     }
 
     /// Null if the object is missing. The node starts no pod that lacks a required one.
-    async fn get(&self, shipped: &Shipped, resource: &str, name: &str) -> Value {
+    async fn get(&self, shipped: &Shipped, resource: &str, name: &str) -> Result<Value, ClientError> {
         let name = keelstone_machinery::percent::encode(name);
         let path = format!("/api/v1/namespaces/{}/{resource}/{name}", shipped.namespace);
-        self.admin.call(Method::GET, &path, None).await.unwrap_or_default()
+        match self.admin.call(Method::GET, &path, None).await {
+            Err(error) if error.is_not_found() => Ok(Value::Null),
+            read => read,
+        }
     }
 }
 
