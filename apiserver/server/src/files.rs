@@ -12,9 +12,7 @@ use crate::{constants::CONFIGURATION_POLL_INTERVAL, state::State};
 /// # Errors
 /// Why it cannot be read, with its name.
 pub fn text(env: &Env, file: &Path) -> Result<String, String> {
-    let wrong = |error: String| format!("{}: {error}", file.display());
-    let bytes = env.disk().read(file).map_err(|error| wrong(error.to_string()))?;
-    String::from_utf8(bytes).map_err(|error| wrong(error.to_string()))
+    keelstone_env::text::read(&**env.disk(), file).map_err(|error| format!("{}: {error}", file.display()))
 }
 
 /// Reads `what` again and again, and has `take` take it when it has changed, until the server stops. What has an error

@@ -184,6 +184,7 @@ fn build(
     }
     let lister: Arc<dyn Lister> = Arc::new(CacheLister::new(registry.clone()));
     let tokens = StaticTokens::parse(&config.static_tokens).map_err(StartError::Config)?;
+    tokens.doubts().iter().for_each(|doubt| tracing::warn!("{doubt}"));
     let issuer = Arc::new(authentication::own_issuer(&config)?);
     let authn = AuthnConfig { tokens, issuer, anonymous: config.anonymous };
     let client = Arc::new(Client::new(env.clone(), lister.clone()));

@@ -66,7 +66,7 @@ impl KubeconfigArguments {
             return Err("there is no kubeconfig: pass --kubeconfig, or set KUBECONFIG".into());
         }
         let read = |path: &PathBuf| {
-            let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
+            let text = crate::commands::read_text(path).map_err(|error| format!("{}: {error}", path.display()))?;
             Config::parse(&text, path.parent().unwrap_or(path)).map_err(|why| format!("{}: {why}", path.display()))
         };
         let config: Config = paths.iter().map(read).collect::<Result<_, String>>()?;

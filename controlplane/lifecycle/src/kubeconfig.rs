@@ -9,7 +9,7 @@ use std::{
 
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_client::{ChangingTransport, Client, ClusterPin, TcpOptions};
-use keelstone_env::{follow_files, unusable_file, ClientTls, Env, TlsFiles};
+use keelstone_env::{follow_files, text, unusable_file, ClientTls, Env, TlsFiles};
 use keelstone_machinery::{
     codec,
     kubeconfig::{Config, Entry},
@@ -100,7 +100,8 @@ impl Source {
         }
         let path = self.path.clone();
         let masters = follow_files(env, vec![path.clone()], move |contents| {
-            let current = Current::parse(contents.text(&path)?, path.parent().unwrap_or(&path));
+            let current =
+                Current::parse(&text::of_file(&path, contents.bytes(&path)?)?, path.parent().unwrap_or(&path));
             Ok(current.map_err(|why| unusable_file(&path, why))?.masters())
         })?;
         Ok(self.masters.get_or_init(|| masters).clone())
@@ -131,10 +132,6 @@ impl Current {
     fn masters(&self) -> Vec<String> {
         self.clusters.iter().filter_map(|c| Some(c.text("server")?.strip_prefix("https://")?.to_owned())).collect()
     }
-}
-
-fn read_text(env: &Env, path: &Path) -> io::Result<String> {
-    String::from_utf8(env.disk().read(path)?).map_err(io::Error::other)
 }
 
 impl Credentials {
@@ -186,7 +183,7 @@ impl Credentials {
 
     /// Reads a kubeconfig and the files that it names. Its clients follow all of them.
     pub fn read(env: &Env, path: &Path) -> Result<Self, String> {
-        let text = read_text(env, path).map_err(|error| error.to_string())?;
+        let text = text::read(&**env.disk(), path).map_err(|error| error.to_string())?;
         let source = Some(Source { path: path.to_owned(), masters: Arc::default() });
         Ok(Self { source, ..Self::parse(env, &text, path.parent().unwrap_or(path))? })
     }

@@ -238,8 +238,8 @@ fn add_step(steps: &mut Vec<Step>, step: FileStep, number: usize, folder: &Path)
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    let text = fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let text = fs::read(path).and_then(|bytes| keelstone_env::text::of_file(path, &bytes));
+    text.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 pub fn all_objects(folder: &Path, paths: &[PathBuf]) -> Result<Vec<Value>, String> {

@@ -49,8 +49,7 @@ impl TlsFiles {
         let text = |path: &Option<PathBuf>| {
             let Some(path) = path else { return Ok(None) };
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-            let content = disk.read(path).map_err(named)?;
-            String::from_utf8(content).map(Some).map_err(|_| named(io::ErrorKind::InvalidData.into()))
+            crate::text::read(disk, path).map(Some).map_err(named)
         };
         Ok(Texts { certificate: text(&self.certificate)?, key: text(&self.key)?, ca: text(&self.ca)? })
     }

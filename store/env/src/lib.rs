@@ -35,6 +35,7 @@ mod one_task;
 mod os;
 mod random;
 mod revocation;
+pub mod text;
 mod tls;
 mod tls_policy;
 

@@ -9,13 +9,14 @@ use crate::{user::ALL_AUTHENTICATED, User};
 #[derive(Clone, Debug, Default)]
 pub struct StaticTokens {
     users: BTreeMap<[u8; 32], User>,
+    doubts: Vec<String>,
 }
 
 impl StaticTokens {
     /// # Errors
     /// A text that names the first line with fewer than three columns or an empty token.
     pub fn parse(csv: &str) -> Result<Self, String> {
-        let mut users = BTreeMap::new();
+        let (mut users, mut doubts) = (BTreeMap::new(), Vec::new());
         for (number, line) in csv.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
@@ -23,7 +24,17 @@ impl StaticTokens {
             }
             let columns = split_line(line);
             if columns.len() < 3 || columns[0].is_empty() {
-                return Err(format!("token file line {}: expected token,user,uid[,groups]", number + 1));
+                return Err(format!("token file line {}: expected token,user,uid[,groups], with commas", number + 1));
+            }
+            let mut doubt = |what: &str| doubts.push(format!("token file line {}: {what}", number + 1));
+            if columns[0].eq_ignore_ascii_case("token") {
+                doubt("it looks like a header, and is ignored");
+                continue;
+            }
+            if columns.iter().any(|column| column.starts_with('\'')) {
+                doubt("single quotes count as part of a value: use double quotes");
+            } else if columns.iter().skip(4).any(|column| !column.is_empty()) {
+                doubt("columns after the fourth are ignored: put several groups in double quotes");
             }
             let groups = columns.get(3).map_or("", String::as_str);
             let groups: Vec<&str> = groups.split(',').map(str::trim).filter(|g| !g.is_empty()).collect();
@@ -32,7 +43,12 @@ impl StaticTokens {
             user.add_group(ALL_AUTHENTICATED);
             users.insert(Sha256::digest(&columns[0]).into(), user);
         }
-        Ok(Self { users })
+        Ok(Self { users, doubts })
+    }
+
+    /// The lines that probably do not mean what their author intended.
+    pub fn doubts(&self) -> &[String] {
+        &self.doubts
     }
 
     pub fn find(&self, token: &str) -> Option<&User> {
@@ -53,4 +69,18 @@ fn split_line(line: &str) -> Vec<String> {
         }
     }
     columns.iter().map(|c| c.trim().to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_is_no_credential_and_lost_groups_are_reported() {
+        let tokens = StaticTokens::parse("Token,user,uid\na,ann,1,\"x,y\",\nb,bob,2,x,y\nc,cy,3,'x,y'").unwrap();
+        assert!(tokens.find("Token").is_none() && tokens.find("a").unwrap().in_group("y"));
+        let begins = ["line 1: it looks like a header", "line 3: columns after the fourth", "line 4: single quotes"];
+        assert_eq!(tokens.doubts().len(), begins.len());
+        assert!(tokens.doubts().iter().zip(begins).all(|(doubt, begin)| doubt.contains(begin)), "{tokens:?}");
+    }
 }

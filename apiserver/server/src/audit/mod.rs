@@ -131,6 +131,12 @@ impl Audit {
         for field in policy.unknown_fields() {
             tracing::warn!(field, "the audit policy has an unknown field, which is ignored: correct the policy");
         }
+        for name in policy.unmatchable() {
+            tracing::warn!(
+                name,
+                "this name in the audit policy matches no request: write it as in a URL, in lowercase"
+            );
+        }
         Self { env: env.clone(), policy, sinks: vec![sink], events: AtomicU64::new(0), rejected: AtomicU64::new(0) }
     }
 

@@ -156,6 +156,14 @@ impl Policy {
         &self.unknown_fields
     }
 
+    /// The verbs, resources and namespaces that match no request, because those of a request are in lowercase ASCII.
+    pub(super) fn unmatchable(&self) -> impl Iterator<Item = &String> {
+        let names = self.rules.iter().flat_map(|(rule, _)| {
+            rule.verbs.iter().chain(&rule.namespaces).chain(rule.resources.iter().flat_map(|group| &group.resources))
+        });
+        names.filter(|name| name.chars().any(|c| c.is_ascii_uppercase() || !c.is_ascii_graphic() || c == ','))
+    }
+
     /// The policy's decision on this request; `None` if nothing of it is written down.
     pub fn ruling(&self, request: &Attributes) -> Option<&Ruling> {
         let (_, ruling) = self.rules.iter().find(|(rule, _)| rule.matches(request))?;
@@ -335,6 +343,14 @@ rules:
             let said = Policy::parse(text).unwrap_err();
             assert!(said.contains(wanted), "{said}");
         }
+    }
+
+    #[test]
+    fn names_that_no_request_has_are_named() {
+        let rule =
+            "{level: None, verbs: [GET, list], namespaces: [''], resources: [{resources: [Secrets, “pods”, '*/log']}]}";
+        let policy = Policy::parse(&format!("{{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{rule}]}}")).unwrap();
+        assert_eq!(Vec::from_iter(policy.unmatchable()), ["GET", "Secrets", "“pods”"]);
     }
 
     #[test]

@@ -10,6 +10,8 @@ pub mod backup;
 pub mod balancer;
 pub mod dns;
 pub mod experiment;
+#[cfg(test)]
+mod file_variants;
 mod hardened;
 mod heading;
 pub mod hollow;
@@ -54,7 +56,12 @@ pub fn port_range(text: &str) -> Result<(u16, u16), String> {
 
 /// Reads a file that a flag names.
 pub fn read(path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
+    read_text(path).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
+}
+
+/// As [`read`], for a caller that names the file itself.
+pub fn read_text(path: impl AsRef<Path>) -> std::io::Result<String> {
+    keelstone_env::text::of_file(path.as_ref(), &std::fs::read(&path)?)
 }
 
 /// Reads a plan of perturbation that a flag names.

@@ -63,7 +63,7 @@ impl Settings {
     }
 
     fn read_sections(&mut self, file: &Path, bytes: &[u8]) -> Result<(), String> {
-        let document = yaml::load(bytes)?;
+        let document = yaml::load(&keelstone_env::text::of_file(file, bytes).map_err(|error| error.to_string())?)?;
         let found = yaml::sections(&document).ok_or("expected sections, such as `server:`, with keys below them")?;
         let commands = commands();
         for section in &found {

@@ -24,9 +24,9 @@ pub struct Entry<'a> {
 }
 
 /// The only document of a file; one without nodes if the file has none.
-pub fn load(bytes: &[u8]) -> Result<Document, String> {
+pub fn load(text: &str) -> Result<Document, String> {
     // The library panics if the text ends within a block scalar or an escape, and at a comma right behind a tag.
-    let text = decode(bytes)? + "\n";
+    let text = format!("{text}\n");
     let documents = catch_unwind(|| {
         let mut parser = Parser::new();
         parser.set_input(text.as_bytes());
@@ -43,19 +43,6 @@ pub fn load(bytes: &[u8]) -> Result<Document, String> {
         Some(root) => Err(format!("a second document begins in line {}: remove the `---` above it", line(root))),
         None => Ok(first),
     }
-}
-
-/// UTF-8, or UTF-16 behind its byte order mark, as Windows saves it.
-fn decode(bytes: &[u8]) -> Result<String, String> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        char::decode_utf16(rest.as_chunks().0.iter().copied().map(unit)).collect::<Result<String, _>>().ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => str::from_utf8(bytes).ok().map(|text| text.trim_start_matches('\u{feff}').to_owned()),
-    };
-    text.ok_or_else(|| "save the file as UTF-8".to_owned())
 }
 
 /// The entries at the top of a document; `None` if it is no map.

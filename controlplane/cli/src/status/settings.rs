@@ -34,7 +34,11 @@ pub fn of_token_users(text: &str) -> String {
 
 /// Null if it cannot be read, which the master logs where it uses the file.
 fn document(file: &Path) -> Value {
-    std::fs::read(file).ok().and_then(|text| decode_yaml(&text).ok()).map(|yaml| yaml.object).unwrap_or_default()
+    crate::commands::read_text(file)
+        .ok()
+        .and_then(|text| decode_yaml(text.as_bytes()).ok())
+        .map(|yaml| yaml.object)
+        .unwrap_or_default()
 }
 
 fn digest(mut value: Value) -> String {

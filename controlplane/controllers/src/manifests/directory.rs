@@ -50,7 +50,7 @@ fn read_file(disk: &dyn Disk, path: &Path, bytes_left: &mut usize) -> io::Result
         _ => error,
     })?;
     *bytes_left -= content.len();
-    Ok(content.into())
+    Ok(keelstone_env::text::decode(&content).map_err(io::Error::other)?.into_bytes().into())
 }
 
 /// Returns a function that blocks, and gives a digest of the objects that the directory has now. Masters of different

@@ -125,8 +125,8 @@ impl CredentialProviders {
         let mut providers: Vec<Provider> = Vec::new();
         for file in files {
             let wrong = |why: String| format!("{}: {why}", file.display());
-            let text = env.disk().read(&file).map_err(|error| wrong(error.to_string()))?;
-            for config in parse(&text).map_err(wrong)? {
+            let text = keelstone_env::text::read(&**env.disk(), &file).map_err(|error| wrong(error.to_string()))?;
+            for config in parse(text.as_bytes()).map_err(wrong)? {
                 let program = bin_dir.join(&config.name);
                 if !env.disk().exists(&program) {
                     return Err(wrong(format!("the program {} is missing", program.display())));

@@ -33,7 +33,10 @@ const REFERENCES: [&str; 14] = [
 /// # Errors
 /// Why it is none.
 pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
-    let read = codec::decode_yaml(text).map_err(|error| error.message).and_then(|decoded| pod_of(decoded.object));
+    let decoded = keelstone_env::text::decode(text)?;
+    let read = codec::decode_yaml(decoded.as_bytes())
+        .map_err(|error| error.message)
+        .and_then(|decoded| pod_of(decoded.object));
     // Up to 0.2.0 these files were YAML 1.2, where a plain `on` is a string. An upgrade must not stop such a pod.
     let as_before = || pod_of(serde_yaml_ng::from_slice(text).ok()?).ok();
     let mut pod = read.or_else(|error| as_before().ok_or(error))?;
@@ -57,6 +60,29 @@ pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
     metadata.uid = Some(hash);
     pod.status = None;
     Ok(pod)
+}
+
+/// What in a file probably does not mean what its author intended.
+pub fn doubts(text: &[u8]) -> Vec<String> {
+    let text = keelstone_env::text::decode(text).unwrap_or_default();
+    let written = codec::decode_yaml(text.as_bytes()).map(|decoded| decoded.object).unwrap_or_default();
+    let understood = pod_of(written.clone()).ok().and_then(|pod| serde_json::to_value(pod).ok());
+    let unknown = understood.and_then(|understood| unknown_field(&written, &understood));
+    let unknown = unknown.map(|path| format!("the unknown field {} is ignored", path.trim_start_matches('.')));
+    keelstone_env::text::doubts(&text).into_iter().chain(unknown).collect()
+}
+
+/// The path of the first field that only `written` has.
+fn unknown_field(written: &Value, understood: &Value) -> Option<String> {
+    match written {
+        Value::Object(fields) => fields.iter().filter(|(_, value)| !value.is_null()).find_map(|(name, value)| {
+            let below = understood.get(name).map_or(Some(String::new()), |known| unknown_field(value, known))?;
+            Some(format!(".{name}{below}"))
+        }),
+        Value::Array(items) => (items.iter().enumerate())
+            .find_map(|(index, item)| Some(format!("[{index}]{}", unknown_field(item, &understood[index])?))),
+        _ => None,
+    }
 }
 
 fn pod_of(value: Value) -> Result<Pod, String> {
@@ -119,6 +145,18 @@ spec:
         let unquoted = WEB.replace("image: i", "image: i, args: [on]");
         let spec = parse(unquoted.as_bytes(), "", "n1").unwrap().spec.unwrap();
         assert_eq!(spec.containers[0].args, Some(vec!["on".to_owned()]));
+    }
+
+    #[test]
+    fn a_file_is_read_as_editors_save_it_and_its_mistakes_are_named() {
+        let spec = |text: &[u8]| parse(text, "", "n1").unwrap().spec;
+        let marked = format!("\u{feff}{WEB}");
+        assert_eq!(spec(marked.as_bytes()), spec(WEB.as_bytes()));
+        assert_eq!(spec(&Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes))), spec(WEB.as_bytes()));
+        let doubts = |more: &str| doubts(WEB.replace("image: i", &format!("image: i, {more}")).as_bytes()).join("; ");
+        assert_eq!(doubts("args: [], env: null, resources: {limits: {cpu: 1}}"), "");
+        assert_eq!(doubts("Command: [a]"), "the unknown field spec.containers[0].Command is ignored");
+        assert!(doubts("command: [“a”]").starts_with("line 6 has a curly quote"));
     }
 
     #[test]

@@ -57,7 +57,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
 
 type Wrong = BTreeMap<String, String>;
 
-/// The pods of the folder's files by `namespace/name`, and why others describe none. Hidden files do not count.
+/// The pods of the folder's files by `namespace/name`, and what is wrong with each file. Hidden files do not count.
 fn read(env: &Env, folder: &Path, node: &str) -> std::io::Result<(BTreeMap<String, Pod>, Wrong)> {
     let (mut pods, mut wrong) = (BTreeMap::new(), Wrong::new());
     let mut files = env.disk().list(folder)?;
@@ -67,7 +67,11 @@ fn read(env: &Env, folder: &Path, node: &str) -> std::io::Result<(BTreeMap<Strin
         let path = file.display().to_string();
         let pod = match env.disk().read(&file) {
             Ok(text) if text.len() > STATIC_POD_BYTES_MAX => Err(format!("it has over {STATIC_POD_BYTES_MAX} bytes")),
-            Ok(text) => file::parse(&text, &path, node),
+            Ok(text) => {
+                let doubts = file::doubts(&text);
+                wrong.extend((!doubts.is_empty()).then(|| (path.clone(), doubts.join("; "))));
+                file::parse(&text, &path, node).map_err(|why| [&[why][..], &doubts].concat().join("; "))
+            }
             Err(error) => Err(error.to_string()),
         };
         match pod {

@@ -35,8 +35,13 @@ impl CredentialSource {
 
 pub(super) async fn read_text(env: &Env, path: &Path) -> Result<String, OffsiteError> {
     let (disk, path) = (env.disk().clone(), path.to_owned());
-    let content = env.offload(move || disk.read(&path).map_err(BackupError::at(&path))).await?;
-    Ok(String::from_utf8_lossy(&content).into_owned())
+    let read = move || {
+        let content = disk.read(&path).map_err(BackupError::at(&path))?;
+        // A comment in another encoding must not stop the backups.
+        let lossy = || String::from_utf8_lossy(&content).into_owned();
+        Ok(keelstone_env::text::of_file(&path, &content).unwrap_or_else(|_| lossy()))
+    };
+    env.offload(read).await
 }
 
 fn credentials(id: &str, secret: &str, token: Option<&str>) -> Credentials {

@@ -30,7 +30,7 @@ pub struct TrialArguments {
 
 pub async fn run(arguments: TrialArguments) -> Result<(), Failure> {
     let env = Env::os();
-    let keys = [&arguments.bucket.backup_key_file, &arguments.recovery_key_file].map(std::fs::read_to_string);
+    let keys = [&arguments.bucket.backup_key_file, &arguments.recovery_key_file].map(crate::commands::read_text);
     let seals = keys.into_iter().filter_map(|key| Seal::new(key.ok()?).ok()).collect();
     let remote = arguments.bucket.remote(&arguments.url).await?.with_trial_check(Arc::new(Trial::new(&env, seals)));
     let store = if arguments.no_compare { None } else { Some(arguments.client.kv(&env).await?) };
