@@ -6,7 +6,6 @@ SHELL := /bin/bash
 CACHE ?= $(HOME)/.cache/keelstone
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 DIR ?= run
-PORT ?= 6443
 RUNTIME ?= auto
 SEEDS ?= 1..60
 SEEDS_SHORT ?= 1..60
@@ -81,7 +80,7 @@ up: $(DEPS_UP)
 	@echo "This build is not optimized. For production use and benchmarks, run \`make release\`."
 	@$(call local-programs,keelstone)
 	@$(SCRIPTS)/kubectl $(DIR)/bin
-	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
+	@$(BIN)/keelstone up --dir $(DIR) $(if $(PORT),--port $(PORT)) --runtime $(RUNTIME)
 
 ## Fail a master, the quorum and workers of that cluster, and time the recovery
 demo: build-local

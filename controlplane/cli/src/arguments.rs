@@ -20,6 +20,18 @@ pub enum Command {
     Up(keelstone_local::UpArguments),
     /// Stops the local cluster and keeps its data.
     Down(keelstone_local::ClusterArguments),
+    /// Lists your local clusters.
+    Clusters,
+    /// Stops local clusters and deletes their data.
+    ///
+    /// This also removes the processes, containers and network of a cluster whose directory is gone.
+    Delete(keelstone_local::DeleteArguments),
+    /// Loads images into the local cluster's workers.
+    Load(keelstone_local::LoadArguments),
+    /// Shows the logs of the local cluster's processes.
+    ///
+    /// For the logs of pods, use `kubectl logs`.
+    Logs(keelstone_local::LogsArguments),
     /// Shows the health of a cluster.
     ///
     /// Lists the masters, leaders, nodes, certificates and backups, and suggests a fix for each problem.

@@ -25,6 +25,7 @@ mod status;
 mod version;
 
 use clap::{FromArgMatches, Parser};
+use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::{
     arguments::{Arguments, Command},
@@ -58,7 +59,7 @@ fn dispatch() -> u8 {
         }
         _ => {}
     }
-    let (command, flags) = match parse(&arguments.collect::<Vec<_>>()) {
+    let (command, flags) = match tracing::subscriber::with_default(log(), || parse(&arguments.collect::<Vec<_>>())) {
         Ok(parsed) => parsed,
         Err(mistakes) => {
             mistakes.iter().for_each(|mistake| eprintln!("keelstone: {mistake}"));
@@ -78,6 +79,10 @@ fn dispatch() -> u8 {
     let ended = match command {
         Command::Up(arguments) => run(keelstone_local::up(arguments)),
         Command::Down(arguments) => keelstone_local::down(&arguments).map_err(Failure::from),
+        Command::Clusters => keelstone_local::list().map_err(Failure::from),
+        Command::Delete(arguments) => keelstone_local::delete(&arguments).map_err(Failure::from),
+        Command::Load(arguments) => keelstone_local::load(&arguments).map_err(Failure::from),
+        Command::Logs(arguments) => keelstone_local::logs(&arguments).map_err(Failure::from),
         Command::Status(arguments) => return own_code(run(status::command::run(arguments)), &flags),
         Command::History(arguments) => return own_code(run(history::list::run(arguments)), &flags),
         Command::Undo(arguments) => return own_code(run(history::undo::run(arguments)), &flags),
@@ -124,9 +129,13 @@ fn dispatch() -> u8 {
 }
 
 fn begin_log() {
+    log().init();
+}
+
+fn log() -> impl tracing::Subscriber + Send + Sync {
     let filter = tracing_subscriber::EnvFilter::try_from_env("KEELSTONE_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=off"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).finish()
 }
 
 /// For a command that chooses its exit code unless it fails.

@@ -4,10 +4,12 @@ use std::path::{Path, PathBuf};
 
 use keelstone_agent::containerd::{self, Containerd};
 use keelstone_lifecycle::pki::Pki;
+use nix::unistd::geteuid;
 
 use super::{
     ipv6, network,
     process::Processes,
+    rootless,
     spec::{ClusterSpec, WorkerSpec},
 };
 use crate::Error;
@@ -47,6 +49,10 @@ impl Cluster {
     /// Starts what does not run.
     pub fn start_all(&self) -> Result<(), Error> {
         self.make_network()?;
+        if self.is_rootless() {
+            // Before anything else runs, because the machine may refuse them.
+            rootless::namespaces(&self.processes)?;
+        }
         for master in &self.spec.masters {
             self.start(&master.name, &self.program, &self.master_flags(master))?;
         }
@@ -105,13 +111,18 @@ impl Cluster {
 
     /// Starts a process on a worker: in its namespace, if it has one.
     fn start_on(&self, worker: &WorkerSpec, name: &str, program: &Path, arguments: &[String]) -> Result<(), Error> {
-        if self.spec.network.is_none() {
-            return self.start(name, program, arguments);
-        }
-        let namespace = network::namespace_file(&self.dir, &worker.name);
-        let mut all = vec![format!("--net={}", namespace.display()), "--".into(), program.display().to_string()];
+        let mut all = match self.spec.network {
+            Some(_) => vec![format!("--net={}", network::namespace_file(&self.dir, &worker.name).display())],
+            None if self.is_rootless() => rootless::namespaces(&self.processes)?,
+            None => return self.start(name, program, arguments),
+        };
+        all.extend(["--".into(), program.display().to_string()]);
         all.extend_from_slice(arguments);
         self.start(name, Path::new("nsenter"), &all)
+    }
+
+    pub fn is_rootless(&self) -> bool {
+        self.spec.runtime == "process" && !self.spec.workers.is_empty() && !geteuid().is_root()
     }
 
     fn start(&self, name: &str, program: &Path, arguments: &[String]) -> Result<(), Error> {

@@ -6,13 +6,15 @@ use std::{
 use clap::Args;
 use keelstone_agent::containerd;
 use keelstone_apiserver::perturb;
-use keelstone_env::{private, Env};
+use keelstone_env::{private, text, Env};
 use keelstone_lifecycle::{pki::Pki, plan::MASTERS_MAX};
+use keelstone_status::shell_word;
 use nix::{sys::signal::Signal, unistd::geteuid};
 
 use super::{
+    changes,
     cluster::{containerd_name, ingress_name, Cluster},
-    fault,
+    fault, known,
     network::{self, Network},
     process::Processes,
     spec::{ClusterRequest, ClusterSpec, Timings, WORKERS_MAX},
@@ -20,31 +22,33 @@ use super::{
 use crate::Error;
 
 pub const DEFAULT_DIR: &str = "run";
+const DEFAULT_MACHINES: usize = 3;
+const DEFAULT_PORT: u16 = 6443;
 
 #[derive(Args)]
 pub struct ClusterArguments {
     /// The directory of the cluster's data, keys, logs and kubeconfig.
     #[arg(long, default_value = DEFAULT_DIR)]
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
 }
 
 #[derive(Args)]
 pub struct UpArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
-    /// The number of masters (control plane processes). Three tolerate the failure of one.
-    #[arg(long, default_value_t = 3)]
-    masters: usize,
-    /// The number of workers.
-    #[arg(long, default_value_t = 3)]
-    workers: usize,
-    /// The port of the API servers' load balancer; 0 picks a free port.
-    #[arg(long, default_value_t = 6443)]
-    port: u16,
+    /// The number of masters (control plane processes). Three tolerate the failure of one [default: 3].
+    #[arg(long)]
+    pub(super) masters: Option<usize>,
+    /// The number of workers [default: 3].
+    #[arg(long)]
+    pub(super) workers: Option<usize>,
+    /// The port of the API servers' load balancer from now on; 0 picks a free port [default: 6443 in a new cluster].
+    #[arg(long)]
+    port: Option<u16>,
     /// How pods run: cri (containers), process (host processes), hollow (simulated, for scale tests) or auto (cri,
     /// after checking that this machine supports it).
     #[arg(long, default_value = "auto")]
-    runtime: String,
+    pub(super) runtime: String,
     /// Creates a dual-stack cluster: nodes, pods and Services get IPv4 and IPv6 addresses (requires root and cri).
     #[arg(long)]
     dual_stack: bool,
@@ -58,7 +62,7 @@ pub struct UpArguments {
     /// Uses Kubernetes' default timings (a node is NotReady after 50 s, its pods are evicted 300 s later) instead of
     /// short ones.
     #[arg(long)]
-    default_timings: bool,
+    pub(super) default_timings: bool,
     /// A plan of faults to inject into the API requests of selected users. It applies only to the masters that this
     /// command starts (docs/guides/faults.md).
     #[arg(long)]
@@ -77,6 +81,7 @@ pub struct KillArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
     /// The processes, as `status` lists them: m1, w2, w2-containerd.
+    #[arg(required = true)]
     names: Vec<String>,
     /// Pauses the processes (SIGSTOP) instead of killing them.
     #[arg(long)]
@@ -101,8 +106,13 @@ pub fn has_cluster(dir: &Path) -> bool {
     matches!(ClusterSpec::load(dir), Ok(Some(_)))
 }
 
+pub(super) fn no_cluster(dir: &Path) -> Error {
+    let others = if known::all().is_empty() { "" } else { ", or `keelstone clusters` to find another --dir" };
+    Error::Usage(format!("there is no cluster in {}; run `keelstone up` to create one{others}", dir.display()))
+}
+
 pub(super) fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Error> {
-    let none = || Error::Usage(format!("there is no cluster in {}; run `keelstone up` to create one", dir.display()));
+    let none = || no_cluster(dir);
     let dir = dir.canonicalize().map_err(|_| none())?;
     let spec = ClusterSpec::load(&dir)?.ok_or_else(none)?;
     let processes = Processes::new(&dir)?;
@@ -114,12 +124,14 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
     let dir = absolute(&arguments.cluster.dir)?;
     // A perturbation that cannot be read is reported here, not in a master's log.
     if let Some(file) = &arguments.perturbation {
-        let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
+        let text = text::read(&**Env::os().disk(), file).map_err(|error| error.to_string());
         let plan = text.and_then(|text| perturb::Plan::parse(&text).map_err(|wrong| wrong.to_string()));
         plan.map_err(|why| Error::Usage(format!("{}: {why}", file.display())))?;
     }
     let mut spec = match ClusterSpec::load(&dir)? {
-        Some(spec) => {
+        Some(mut spec) => {
+            changes::check(&arguments, &dir, &spec)?;
+            changes::move_balancer(arguments.port, &mut spec, &Processes::new(&dir)?)?;
             println!(
                 "the cluster in {} exists: {} masters, {} workers",
                 dir.display(),
@@ -128,12 +140,16 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
             );
             spec
         }
-        None => {
-            let spec = plan(&arguments, &dir)?;
-            spec.save(&dir)?;
-            spec
+        None if known::all().iter().any(|known| known.dir == dir) => {
+            let dir = shell_word(&dir.to_string_lossy());
+            return Err(Error::Usage(format!(
+                "an earlier cluster of this directory still runs; run `keelstone delete {dir}`"
+            )));
         }
+        None => plan(&arguments, &dir)?,
     };
+    spec.save(&dir)?;
+    known::remember(&dir, &spec);
     if arguments.dual_stack && !spec.network.as_ref().is_some_and(|network| network.dual_stack) {
         return Err(Error::Usage(format!(
             "the cluster in {} has no IPv6: --dual-stack needs root and a new --dir",
@@ -169,6 +185,10 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
         return Ok(());
     }
     if !arguments.no_wait {
+        // A process that `kill --stop` has paused would never become ready.
+        for name in cluster.processes.names() {
+            cluster.processes.signal(&name, Signal::SIGCONT);
+        }
         cluster.wait_ready().await?;
         cluster.say_what_next(begun);
     }
@@ -176,13 +196,15 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
 }
 
 fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
-    if !(1..=MASTERS_MAX).contains(&arguments.masters) || arguments.workers > WORKERS_MAX {
+    let [masters, workers] = [arguments.masters, arguments.workers].map(|count| count.unwrap_or(DEFAULT_MACHINES));
+    if !(1..=MASTERS_MAX).contains(&masters) || workers > WORKERS_MAX {
         return Err(Error::Usage(format!(
             "a cluster has 1 to {MASTERS_MAX} masters and at most {WORKERS_MAX} workers"
         )));
     }
     let runtime = match arguments.runtime.as_str() {
-        "auto" => match containerd::usable() {
+        "cri" if geteuid().is_root() => "cri".to_owned(),
+        "auto" | "cri" => match containerd::usable() {
             Ok(()) => "cri".to_owned(),
             Err(why) => {
                 return Err(Error::Usage(format!(
@@ -191,7 +213,7 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
                 )))
             }
         },
-        "cri" | "process" | "hollow" => arguments.runtime.clone(),
+        "process" | "hollow" => arguments.runtime.clone(),
         other => return Err(Error::Usage(format!("--runtime {other}: expected auto, cri, process or hollow"))),
     };
     if arguments.dual_stack && runtime != "cri" {
@@ -201,13 +223,10 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
         println!("the hollow runtime only simulates containers");
     }
     let timings = if arguments.default_timings { Timings::DEFAULT } else { Timings::FAST };
-    let (masters, workers, port) = (arguments.masters, arguments.workers, arguments.port);
+    let port = arguments.port.unwrap_or(DEFAULT_PORT);
     let mut request = ClusterRequest { masters, workers, port, runtime, timings, network: None };
-    let planned = |request: &ClusterRequest| {
-        ClusterSpec::plan(request).map_err(|e| {
-            Error::Usage(format!("cannot use port {port} ({e}); choose another with --port, or 0 for any free port"))
-        })
-    };
+    let planned =
+        |request: &ClusterRequest| ClusterSpec::plan(request).map_err(|error| changes::port_refusal(port, &error));
     if request.runtime != "hollow" && geteuid().is_root() {
         request.network = Network::free(dir).map_err(no_network).ok();
         let mut spec = planned(&request)?;
@@ -232,7 +251,14 @@ fn no_network(why: std::io::Error) {
 
 pub fn down(arguments: &ClusterArguments) -> Result<(), Error> {
     let (dir, spec, processes) = existing(&arguments.dir)?;
-    if let Err(why) = fault::remove_all(&dir) {
+    stop(&dir, &spec, &processes);
+    println!("stopped; the data stays in {}", dir.display());
+    Ok(())
+}
+
+/// Removes all of a cluster that is outside its directory.
+pub(super) fn stop(dir: &Path, spec: &ClusterSpec, processes: &Processes) {
+    if let Err(why) = fault::remove_all(dir, spec, processes) {
         eprintln!("keelstone: cannot remove the injected faults: {why}");
     }
     let names = processes.names();
@@ -246,18 +272,16 @@ pub fn down(arguments: &ClusterArguments) -> Result<(), Error> {
     let workers: Vec<String> = spec.workers.iter().map(|w| w.name.clone()).collect();
     processes.stop(&workers);
     for worker in &spec.workers {
-        containerd::end_containers(&dir, &spec.runtime, &worker.name, &worker.pod_cidr);
+        containerd::end_containers(dir, &spec.runtime, &worker.name, &worker.pod_cidr);
     }
     processes.stop(&containerds);
     processes.stop(&others);
     for worker in &spec.workers {
-        containerd::clean(&dir, &worker.name);
+        containerd::clean(dir, &worker.name);
     }
     if spec.network.is_some() {
-        network::remove(&dir, &spec);
+        network::remove(dir, spec);
     }
-    println!("stopped; the data stays in {}", dir.display());
-    Ok(())
 }
 
 pub fn status(dir: &Path) -> Result<(), Error> {

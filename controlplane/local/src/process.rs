@@ -16,6 +16,8 @@ use nix::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::known;
+
 const STOP_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
 
@@ -39,6 +41,11 @@ impl Processes {
         Ok(Self { dir: dir.to_owned() })
     }
 
+    /// For a directory that only has copies of the pid files.
+    pub fn recorded_in(dir: &Path) -> Self {
+        Self { dir: dir.to_owned() }
+    }
+
     pub fn log(&self, name: &str) -> PathBuf {
         self.dir.join("logs").join(format!("{name}.log"))
     }
@@ -60,9 +67,18 @@ impl Processes {
         Some(text.split_terminator('\0').map(str::to_owned).collect())
     }
 
-    /// All names that were ever started, sorted.
+    /// The names that were started and not stopped, sorted.
     pub fn names(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.dir.join("pids")).into_iter().flatten().flatten();
+        self.names_in("pids")
+    }
+
+    /// The names that have a log, sorted.
+    pub fn logged(&self) -> Vec<String> {
+        self.names_in("logs")
+    }
+
+    fn names_in(&self, directory: &str) -> Vec<String> {
+        let entries = fs::read_dir(self.dir.join(directory)).into_iter().flatten().flatten();
         let mut names: Vec<String> =
             entries.filter_map(|e| Some(e.path().file_stem()?.to_string_lossy().into_owned())).collect();
         names.sort();
@@ -81,6 +97,7 @@ impl Processes {
         let pid = i32::try_from(child.id()).map_err(io::Error::other)?;
         let start_ticks = start_ticks(pid).ok_or_else(|| io::Error::other(format!("{name} exited immediately")))?;
         fs::write(self.pid_file(name), serde_json::to_string(&Started { pid, start_ticks })?)?;
+        self.copy_pid_file(name);
         Ok(true)
     }
 
@@ -100,6 +117,14 @@ impl Processes {
                 eprintln!("{name} did not exit within {STOP_WAIT:?}; killed");
             }
             let _ = fs::remove_file(self.pid_file(name));
+            self.copy_pid_file(name);
+        }
+    }
+
+    /// Updates the user's list of clusters, if this cluster is in it.
+    fn copy_pid_file(&self, name: &str) {
+        if let Some(copy) = known::entry(&self.dir).map(|entry| Self::recorded_in(&entry).pid_file(name)) {
+            let _ = fs::copy(self.pid_file(name), &copy).map(drop).or_else(|_| fs::remove_file(&copy));
         }
     }
 

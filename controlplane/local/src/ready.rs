@@ -9,6 +9,7 @@ use std::{
 
 use keelstone_env::{ClientTls, Env, TlsConnector};
 use keelstone_lifecycle::pki::Pki;
+use keelstone_status::shell_word;
 use serde_json::Value;
 
 use super::{cluster::Cluster, spec::Timings};
@@ -104,10 +105,14 @@ impl Cluster {
                 timings.node_monitor_grace_period_s, timings.eviction_toleration_s
             );
         }
+        if self.is_rootless() {
+            println!("Without root, pods share this machine's network and your user, and Services do not work.");
+        }
         let path = std::env::var_os("PATH").unwrap_or_default();
         println!("\n{}", how_to_get_kubectl(&path, &self.dir.join("bin")));
-        println!("  export KUBECONFIG={}\n  kubectl get nodes", self.kubeconfig_path().display());
-        println!("  {} dashboard", self.program.display());
+        let [kubeconfig, program, dir] =
+            [&self.kubeconfig_path(), &self.program, &self.dir].map(|path| shell_word(&path.to_string_lossy()));
+        println!("  export KUBECONFIG={kubeconfig}\n  kubectl get nodes\n  {program} dashboard\n  {program} logs --dir {dir}");
     }
 }
 

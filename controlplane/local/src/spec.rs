@@ -127,6 +127,10 @@ impl ClusterSpec {
         dir.join("cluster.json")
     }
 
+    pub fn is_in(dir: &Path) -> bool {
+        Self::file(dir).exists()
+    }
+
     /// Reads the cluster that was made in `dir`; `None` if there is none.
     pub fn load(dir: &Path) -> io::Result<Option<Self>> {
         let text = match fs::read_to_string(Self::file(dir)) {

@@ -148,7 +148,10 @@ impl Drop for Cluster {
 
 /// Starts what does not run, and waits until all are ready.
 pub fn start(dir: &Path) {
-    start_masters(dir, "3");
+    match dir.join("cluster.json").exists() {
+        true => drop(ok(&["up", "--dir", dir.to_str().unwrap(), "--port", "0"])),
+        false => start_masters(dir, "3"),
+    }
 }
 
 fn start_masters(dir: &Path, masters: &str) {

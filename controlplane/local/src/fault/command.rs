@@ -109,8 +109,11 @@ pub(crate) fn keep(dir: &Path) -> Result<bool, Error> {
     Ok(has_faults)
 }
 
-pub(crate) fn remove_all(dir: &Path) -> Result<(), Error> {
-    if list::file(dir).exists() {
+pub(crate) fn remove_all(dir: &Path, spec: &ClusterSpec, processes: &Processes) -> Result<(), Error> {
+    if !ClusterSpec::is_in(dir) {
+        // The list is gone with the directory.
+        kernel::apply(dir, spec, processes, &[]).map_err(|error| Error::Failed(error.to_string()))?;
+    } else if list::file(dir).exists() {
         change(&existing(dir)?, |_| Ok(Vec::new()))?;
         fs::remove_file(list::file(dir))?;
     }
