@@ -27,8 +27,12 @@ use crate::{
 
 const OBJECTS_PER_NAMESPACE: usize = 1_000;
 const FILLERS: usize = 64;
+/// Concurrent writes to one object would conflict, and measure their own retries.
+const WRITTEN_OBJECTS: u64 = 200;
 const DATA_BYTES: usize = 700;
 const PHASE: Duration = Duration::from_secs(20);
+/// A fast command is repeated, so that there are enough writes for a p99.
+const MEASURED_TIME_MIN: Duration = Duration::from_secs(3);
 
 fn setting(name: &str, default: usize) -> usize {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
@@ -74,11 +78,12 @@ fn speed_of_history_and_undo() {
     let (path, kubeconfig) = (dir.path().display().to_string(), dir.path().join("kubeconfig"));
     let seconds = |line: &str| {
         let begun = Instant::now();
-        let output = Command::new(&program).args(line.split(' ')).env("KUBECONFIG", &kubeconfig).output().unwrap();
+        let mut words = line.split(' ');
+        let output = Command::new(words.next().unwrap()).args(words).env("KUBECONFIG", &kubeconfig).output().unwrap();
         assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
         begun.elapsed().as_secs_f64()
     };
-    let up = format!("up --dir {path} --masters 1 --workers 0 --port 0 --runtime hollow");
+    let up = format!("{program} up --dir {path} --masters 1 --workers 0 --port 0 --runtime hollow");
     seconds(&up);
     let (cluster, runtime) = (Cluster::running_in(dir), Runtime::new().unwrap());
     let _within = runtime.enter();
@@ -89,7 +94,9 @@ fn speed_of_history_and_undo() {
     for number in 0..objects / OBJECTS_PER_NAMESPACE {
         call(Method::POST, "/api/v1/namespaces", json!({"metadata": {"name": format!("n{number}")}})).unwrap();
     }
-    call(Method::POST, CONFIG_MAPS, json!({"metadata": {"name": "load"}})).unwrap();
+    for number in 0..WRITTEN_OBJECTS {
+        call(Method::POST, CONFIG_MAPS, json!({"metadata": {"name": format!("load-{number}")}})).unwrap();
+    }
     runtime.block_on(fill(&cluster, objects, revisions));
     let then = call(Method::GET, "/api/v1/namespaces", Value::Null).unwrap()["metadata"]["resourceVersion"].take();
     let then = then.as_str().unwrap();
@@ -103,7 +110,8 @@ fn speed_of_history_and_undo() {
         move |number: u64| {
             let client = client.clone();
             async move {
-                let (path, patch) = (format!("{CONFIG_MAPS}/load"), json!({"data": {"number": number.to_string()}}));
+                let path = format!("{CONFIG_MAPS}/load-{}", number % WRITTEN_OBJECTS);
+                let patch = json!({"data": {"time": format!("{:?}", Instant::now())}});
                 client
                     .call::<Value>(Method::PATCH, &path, Some(("application/merge-patch+json", &patch)))
                     .await
@@ -114,16 +122,27 @@ fn speed_of_history_and_undo() {
     println!("\nOne master with {objects} objects and {revisions} revisions, and 200 API writes a second.\n\n{LATENCIES_HEAD}");
     let mut times = Vec::new();
     for (what, line) in [
-        ("an object's history", "history configmap/c7 -n n1".to_owned()),
-        ("kubectl get at a past time", format!("history --at {then} -- kubectl get configmaps -n n0")),
-        ("the undo of a namespace", format!("undo namespace/n0 --to {then} --yes")),
+        ("an object's history", format!("{program} history configmap/c7 -n n1")),
+        ("kubectl get at a past time", format!("{program} history --at {then} -- kubectl get configmaps -n n0")),
+        (
+            "the same, with a client at low priority",
+            format!("nice -n 19 {program} history --at {then} -- kubectl get configmaps -n n0"),
+        ),
+        ("kubectl get in the present", "kubectl get configmaps -n n1".to_owned()),
+        ("the undo of a namespace", format!("{program} undo namespace/n0 --to {then} --yes")),
     ] {
-        // A restarted master has no indexes.
+        // A restarted master has nothing of an earlier command in memory.
         cluster.kill(&["m1"]);
         seconds(&up);
         sleep(PHASE);
         print_latencies(&runtime, "nothing else", writer(), || sleep(PHASE / 2));
-        let measured = || times.push(format!("| {what} | {:.2} | {:.2} |", seconds(&line), seconds(&line)));
+        let measured = || {
+            let begun = Instant::now();
+            times.push(format!("| {what} | {:.2} | {:.2} |", seconds(&line), seconds(&line)));
+            while begun.elapsed() < MEASURED_TIME_MIN {
+                seconds(&line);
+            }
+        };
         print_latencies(&runtime, what, writer(), measured);
     }
     println!("\n| command | first time, s | second time, s |\n|---|---|---|\n{}", times.join("\n"));
