@@ -150,7 +150,8 @@ impl Merger {
                     Some(value) => original.insert(key.to_owned(), value),
                     None => original.remove(key),
                 };
-                Ok(())
+                let order = patch.get(&format!("{ELEMENT_ORDER}{key}"));
+                order.map_or(Ok(()), |order| self.reorder_only(original, key, order, schema))
             }
         }
     }

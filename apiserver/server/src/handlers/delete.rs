@@ -32,7 +32,7 @@ const ANSWERS_WITH_OBJECT: [(&str, &[&str]); 3] = [
     ("storage.k8s.io", &["csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses"]),
 ];
 
-/// Said of kinds that keep their dependents, which are jobs.
+/// ReplicationControllers also keep their pods, but Kubernetes does not warn of that.
 const PODS_STAY: &str =
     "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to \
                          remove them or set propagationPolicy=Orphan to suppress this warning";
@@ -47,12 +47,10 @@ impl Call<'_> {
             return self.delete_unreadable(&options).await;
         }
         request.dry_run |= options.dry_run;
+        self.warn_of_orphans(&options);
         let hook = Hook::new(self, request.dry_run).deleting(&options);
         let deleted = self.store.delete(&request, self.list_namespace(), self.name(), &options, &hook).await?;
         self.wrote(&deleted.object);
-        if self.store.resource().orphans_dependents() && options.propagation_policy.is_none() {
-            self.notes().warn(PODS_STAY);
-        }
         let info = self.store.info();
         let is_one = |(group, plurals): &(&str, &[&str])| *group == info.group && plurals.contains(&info.plural);
         let with_object = ANSWERS_WITH_OBJECT.iter().any(is_one);
@@ -78,10 +76,20 @@ impl Call<'_> {
         }
         request.dry_run |= options.dry_run;
         let params = list_params(self.context)?;
+        self.warn_of_orphans(&options);
         let hook = Hook::new(self, request.dry_run).deleting(&options);
         let deleted = self.store.delete_collection(&request, self.list_namespace(), &params, &options, &hook).await?;
         self.warn_of_unreadable();
         self.page(deleted)
+    }
+
+    fn warn_of_orphans(&self, options: &DeleteOptions) {
+        if self.store.resource().orphans_dependents()
+            && self.store.info().plural == "jobs"
+            && options.propagation_policy.is_none()
+        {
+            self.notes().warn(PODS_STAY);
+        }
     }
 }
 

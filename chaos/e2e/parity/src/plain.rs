@@ -79,8 +79,9 @@ impl Plain<'_> {
                         *name = format!("{prefix}<random>");
                     }
                 }
-                map.iter_mut().for_each(|(key, item)| *item = self.value(key, item.take()));
-                map.into()
+                // In `managedFields`, such a key has the name of a list item.
+                let masked = |key: &str| if key.starts_with("k:") { self.text(key) } else { key.to_owned() };
+                map.into_iter().map(|(key, item)| (masked(&key), self.value(&key, item))).collect()
             }
             other => other,
         }
