@@ -55,12 +55,7 @@ impl Files {
             return Err(BackupError::refused("there is no full backup of this cluster yet"));
         }
         let paths = self.paths(&listing);
-        self.indexes.retain(|path, (_, index)| {
-            if index.source.is_suspect() {
-                drop(self.folder.remove(&self.folder.index_of(path)));
-            }
-            paths.contains(path) && !index.source.is_suspect()
-        });
+        self.indexes.retain(|path, (_, index)| paths.contains(path) && !index.source.is_suspect());
         self.prepared.retain(|path| paths.contains(path));
         Ok(listing)
     }
@@ -74,6 +69,8 @@ impl Files {
     /// removes the stored indexes of files that are gone.
     pub fn prepare(&mut self) -> Result<bool, BackupError> {
         let listing = self.list()?;
+        // They are quickly opened again, and an idle master should not hold their memory.
+        self.indexes.retain(|_, (_, index)| !index.is_stored());
         let mut closed = listing.segments.iter().rev().filter(|segment| !segment.is_open);
         if let Some(segment) = closed.find(|segment| self.prepared.insert(segment.path.clone())) {
             return self.segment(segment).map(|_| true);
@@ -107,7 +104,6 @@ impl Files {
 
     fn keep(&mut self, path: PathBuf, index: Index) -> &Index {
         while self.indexes.len() >= HISTORY_INDEXES_MAX || self.bytes() + index.bytes > self.bytes_max {
-            // A stored index is quickly opened again.
             let unused = self.indexes.iter().min_by_key(|(_, (used, index))| (!index.is_stored(), *used));
             let Some(unused) = unused.map(|(path, _)| path.clone()) else { break };
             self.indexes.remove(&unused);

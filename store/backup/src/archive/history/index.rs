@@ -51,7 +51,7 @@ impl Index {
     }
 
     pub fn of_full(folder: &Folder, full: &Full) -> Result<Self, BackupError> {
-        let source = open(folder, &full.path)?;
+        let source = Source::open(folder, &full.path)?;
         if let Some(stored) = Self::load(folder, &full.path, &source) {
             return Ok(stored);
         }
@@ -71,8 +71,8 @@ impl Index {
             known => known,
         };
         // It may have been closed since the directory was listed.
-        let closed = |error| open(folder, &folder.closed_segment(name.first_revision)).map_err(|_| error);
-        let source = open(folder, &name.path).or_else(closed)?;
+        let closed = |error| Source::open(folder, &folder.closed_segment(name.first_revision)).map_err(|_| error);
+        let source = Source::open(folder, &name.path).or_else(closed)?;
         if let Some(stored) = Self::load(folder, &name.path, &source) {
             return Ok(stored);
         }
@@ -148,7 +148,7 @@ impl Index {
             keys.find(|(key, versions)| each(key, versions).is_break());
             return Ok(());
         };
-        table.scan(start, each).ok_or_else(|| self.source.suspect("the index of a file has changed".into()))
+        table.scan(start, each).ok_or_else(|| self.source.suspect("the index"))
     }
 
     pub fn found(&self, version: Version) -> Found {
@@ -166,8 +166,4 @@ impl Index {
         let first = self.points.partition_point(|point| point.revision < revision);
         self.points.get(first).or(self.points.last()).map_or(0, |point| point.unix_ms)
     }
-}
-
-fn open(folder: &Folder, path: &Path) -> Result<Arc<Source>, BackupError> {
-    Ok(Source::new(folder.disk().open(path, OpenMode::Read).map_err(BackupError::at(path))?.into()))
 }

@@ -1,16 +1,19 @@
 //! Where a file of a backup has one version of a key.
 
-use std::sync::{
-    atomic::{AtomicBool, Ordering::Relaxed},
-    Arc,
+use std::{
+    path::{Path, PathBuf},
+    sync::{
+        atomic::{AtomicBool, Ordering::Relaxed},
+        Arc,
+    },
 };
 
 use bytes::Bytes;
-use keelstone_env::DiskFile;
+use keelstone_env::{DiskFile, OpenMode};
 use keelstone_etcd_api::mvccpb::KeyValue;
 use prost::{Enumeration, Message};
 
-use crate::BackupError;
+use crate::{archive::Folder, BackupError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(super) enum Kind {
@@ -55,13 +58,16 @@ impl Version {
 /// An open file, which stays readable when the backup renames or deletes it.
 pub(super) struct Source {
     pub file: Arc<dyn DiskFile>,
+    folder: Folder,
+    path: PathBuf,
     /// The file or its index has changed since the index was built.
     is_suspect: AtomicBool,
 }
 
 impl Source {
-    pub fn new(file: Arc<dyn DiskFile>) -> Arc<Self> {
-        Arc::new(Self { file, is_suspect: AtomicBool::new(false) })
+    pub fn open(folder: &Folder, path: &Path) -> Result<Arc<Self>, BackupError> {
+        let file = folder.disk().open(path, OpenMode::Read).map_err(BackupError::at(path))?.into();
+        Ok(Arc::new(Self { file, folder: folder.clone(), path: path.to_owned(), is_suspect: AtomicBool::new(false) }))
     }
 
     pub fn is_suspect(&self) -> bool {
@@ -69,9 +75,10 @@ impl Source {
     }
 
     /// The error for a checksum that does not match. The next call builds the index again.
-    pub fn suspect(&self, what: String) -> BackupError {
+    pub fn suspect(&self, what: &str) -> BackupError {
         self.is_suspect.store(true, Relaxed);
-        BackupError::damaged(what)
+        drop(self.folder.remove(&self.folder.index_of(&self.path)));
+        BackupError::damaged(format!("{what} of {} has changed or cannot be read", self.path.display()))
     }
 }
 
@@ -92,7 +99,7 @@ impl Found {
         }
         let mut value = vec![0; self.bytes()];
         if source.file.read_exact_at(&mut value, version.offset).is_err() || crc32c::crc32c(&value) != version.crc {
-            return Err(source.suspect(format!("the value of revision {} has changed", version.revision)));
+            return Err(source.suspect(&format!("revision {}", version.revision)));
         }
         let key = Bytes::copy_from_slice(key);
         Ok(Some(KeyValue { key, value: value.into(), mod_revision: version.revision, ..KeyValue::default() }))
