@@ -60,6 +60,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     let mut draft = Draft::new(observed);
     let deployment = observed.deployment;
     if deployment.is_terminating() {
+        draft.find_new_set(false);
         draft.finish_status(status::counted);
         return draft.plan;
     }

@@ -57,7 +57,10 @@ impl ReplicaSetController {
         caught_up: bool,
     ) -> ClientResult<Option<Duration>> {
         let (mut status, next) = plan::status(set, active, failure, clock::now(self.client.env()));
-        let own = self.pods.store().by_index(pods::BY_CONTROLLER, set.uid());
+        let (mut own, selector) =
+            (self.pods.store().by_index(pods::BY_CONTROLLER, set.uid()), selector::of(&set.spec.selector));
+        // A terminating pod keeps its owner when it loses its labels.
+        own.retain(|pod| selector::matches(&selector, pod.metadata.labels.as_ref()));
         status.terminating_replicas = Some(plan::terminating(&own));
         let old = set.status.clone().unwrap_or_default();
         if !caught_up {

@@ -36,6 +36,10 @@ pub(super) fn status(pod: &Value, report: Report, time: &str) -> Value {
         vec![json!({"type": "Ready", "status": is_ready, "lastTransitionTime": ready_since.unwrap_or(time)})];
     if matches!(report, Report::Evicted | Report::Spared) {
         conditions.push(json!({"type": "DisruptionTarget", "status": "True", "lastTransitionTime": time}));
+    } else {
+        // A kubelet keeps this condition. If it were dropped, only Keelstone would add it again.
+        let known = pod["status"]["conditions"].as_array().into_iter().flatten();
+        conditions.extend(known.filter(|condition| condition["reason"] == "DeletionByTaintManager").cloned());
     }
     let restarts = pod["status"]["containerStatuses"][0]["restartCount"].as_i64().unwrap_or(0);
     let container = &pod["spec"]["containers"][0];
