@@ -129,9 +129,8 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
         plan.map_err(|why| Error::Usage(format!("{}: {why}", file.display())))?;
     }
     let mut spec = match ClusterSpec::load(&dir)? {
-        Some(mut spec) => {
+        Some(spec) => {
             changes::check(&arguments, &dir, &spec)?;
-            changes::move_balancer(arguments.port, &mut spec, &Processes::new(&dir)?)?;
             println!(
                 "the cluster in {} exists: {} masters, {} workers",
                 dir.display(),
@@ -146,10 +145,12 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
                 "an earlier cluster of this directory still runs; run `keelstone delete {dir}`"
             )));
         }
-        None => plan(&arguments, &dir)?,
+        None => {
+            let spec = plan(&arguments, &dir)?;
+            spec.save(&dir)?;
+            spec
+        }
     };
-    spec.save(&dir)?;
-    known::remember(&dir, &spec);
     if arguments.dual_stack && !spec.network.as_ref().is_some_and(|network| network.dual_stack) {
         return Err(Error::Usage(format!(
             "the cluster in {} has no IPv6: --dual-stack needs root and a new --dir",
@@ -161,16 +162,16 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
             return Err(Error::Usage(format!("--ingress-workers: the cluster has no worker {name}")));
         }
         spec.ingress_workers = Some(chosen);
-        spec.save(&dir)?;
     }
-    if let Some(keeps_history) = arguments.history {
-        spec.keeps_history = keeps_history;
-        spec.save(&dir)?;
-    }
+    spec.keeps_history = arguments.history.unwrap_or(spec.keeps_history);
+    let processes = Processes::new(&dir)?;
+    changes::move_balancer(arguments.port, &mut spec, &processes)?;
+    spec.save(&dir)?;
+    known::remember(&dir, &spec);
     private::directory(&dir.join("pki"))?;
     let cluster = Cluster {
         pki: Pki::open(&Env::os(), &dir.join("pki"))?,
-        processes: Processes::new(&dir)?,
+        processes,
         program: std::env::current_exe()?,
         perturbation: arguments.perturbation.map(|file| file.canonicalize()).transpose()?,
         has_cached_pod_lists: arguments.plant.is_some(),

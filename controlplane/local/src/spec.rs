@@ -148,7 +148,10 @@ impl ClusterSpec {
 
     pub fn save(&self, dir: &Path) -> io::Result<()> {
         fs::create_dir_all(dir)?;
-        fs::write(Self::file(dir), serde_json::to_string_pretty(self)?)
+        // Masters read it when they start.
+        let part = Self::file(dir).with_extension("part");
+        fs::write(&part, serde_json::to_string_pretty(self)?)?;
+        fs::rename(part, Self::file(dir))
     }
 
     /// Plans a new cluster on free ports.
