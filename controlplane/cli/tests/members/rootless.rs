@@ -18,8 +18,9 @@ use crate::{
 
 const NOBODY: u32 = 65_534;
 const PODS: &str = "/api/v1/namespaces/default/pods";
-const SCRIPT: &str = "cat /etc/settings/greeting /var/run/secrets/kubernetes.io/serviceaccount/namespace > /work/read
-touch /etc/settings/new 2> /dev/null || echo $(cat /work/read) on $(hostname)
+const SCRIPT: &str =
+    "cat /etc/settings/greeting /var/run/secrets/kubernetes.io/serviceaccount/namespace > /scratch/read
+touch /etc/settings/new 2> /dev/null || echo $(cat /scratch/read) on $(hostname)
 exec sleep 600";
 
 /// Runs the copy of the program in `dir` without root, and returns whether it succeeded and what it printed.
@@ -55,10 +56,10 @@ fn pods_run_without_root_and_outlive_their_agent() {
     create(CONFIG_MAPS, json!({"metadata": {"name": "settings"}, "data": {"greeting": "hello "}}));
     let container = json!({
         "name": "a", "image": "none", "command": ["sh", "-c", SCRIPT],
-        "volumeMounts": [{"name": "settings", "mountPath": "/etc/settings"}, {"name": "work", "mountPath": "/work"}],
-        "readinessProbe": {"exec": {"command": ["test", "!", "-e", "/work/unready"]}, "periodSeconds": 1, "failureThreshold": 1},
+        "volumeMounts": [{"name": "settings", "mountPath": "/etc/settings"}, {"name": "scratch", "mountPath": "/scratch"}],
+        "readinessProbe": {"exec": {"command": ["test", "!", "-e", "/scratch/unready"]}, "periodSeconds": 1, "failureThreshold": 1},
     });
-    let volumes = json!([{"name": "settings", "configMap": {"name": "settings"}}, {"name": "work", "emptyDir": {}}]);
+    let volumes = json!([{"name": "settings", "configMap": {"name": "settings"}}, {"name": "scratch", "emptyDir": {}}]);
     create(PODS, json!({"metadata": {"name": "own"}, "spec": {"containers": [container], "volumes": volumes}}));
     let other = json!({"containers": [container], "volumes": volumes, "securityContext": {"runAsUser": 7}});
     create(PODS, json!({"metadata": {"name": "other"}, "spec": other}));
@@ -76,7 +77,7 @@ fn pods_run_without_root_and_outlive_their_agent() {
     // The new agent's probes see the old container's volume.
     let uid = pod("own")["metadata"]["uid"].take();
     let pods = format!("/proc/{}/root{}/w1/kubelet/pods", cluster.pid("namespaces"), dir.display());
-    let unready = format!("{pods}/{}/volumes/kubernetes.io~empty-dir/work/unready", uid.as_str().unwrap());
+    let unready = format!("{pods}/{}/volumes/kubernetes.io~empty-dir/scratch/unready", uid.as_str().unwrap());
     fs::write(&unready, "").unwrap();
     eventually("the pod is not ready", || !is_ready());
     ok("kill w1");
