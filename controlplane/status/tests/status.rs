@@ -230,3 +230,11 @@ fn a_status_of_a_newer_release_is_read() {
     let status: ClusterStatus = serde_json::from_value(json!({"problems": [problem], "more": 1})).unwrap();
     assert_eq!(status.problems[0].reason, Reason::Other);
 }
+
+#[test]
+fn names_stay_text_in_a_shell() {
+    use keelstone_status::shell_word;
+    assert_eq!(shell_word("role/system:reader"), "role/system:reader");
+    assert_eq!(shell_word("role/a'; rm $x"), r"'role/a'\''; rm $x'");
+    assert_eq!(shell_word(""), "''");
+}
