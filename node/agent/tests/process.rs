@@ -2,13 +2,24 @@
 //! test is also the supervisor of its containers, so it has a `main`. Without root it says so and passes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // starts real processes
 
-use std::{io::Read, net::TcpStream, panic::AssertUnwindSafe, path::Path, process::ExitCode, time::Duration};
+use std::{
+    ffi::OsStr,
+    fs::File,
+    io::{ErrorKind, Read},
+    net::TcpStream,
+    os::unix::fs::PermissionsExt,
+    panic::AssertUnwindSafe,
+    path::Path,
+    process::{Command, ExitCode},
+    time::Duration,
+};
 
 use keelstone_agent::runtime::{
     process::{shim_main, ProcessRuntime},
     ContainerPhase, ContainerSpec, ContainerState, Mount, PodIdentity, Runtime, RuntimeError, SandboxSpec,
 };
 use keelstone_env::Env;
+use keelstone_programs::ip;
 use nix::sched::{unshare, CloneFlags};
 use tempfile::TempDir;
 
@@ -24,14 +35,24 @@ fn main() -> ExitCode {
         if command == "container-shim" {
             return ExitCode::from(u8::try_from(shim_main(Path::new(dir))).unwrap_or(1));
         }
+        if command == "start-sandbox" {
+            block_on(async { drop(runtime(Path::new(dir)).start_sandbox(&sandbox(Path::new(dir), "cut")).await) });
+            return ExitCode::SUCCESS;
+        }
     }
     let filter = words.iter().skip(1).find(|w| !w.starts_with('-')).cloned().unwrap_or_default();
-    let tests: [Test; 7] = [
+    let tests: [Test; 9] = [
         ("containers_run_tell_and_end", |bed| block_on(containers_run_tell_and_end(bed))),
         ("pods_have_networks_of_their_own", |bed| block_on(pods_have_networks_of_their_own(bed))),
         ("pods_that_start_at_once_have_addresses_of_their_own", pods_that_start_at_once_have_addresses_of_their_own),
         ("a_start_that_was_cut_short_keeps_no_address", |bed| {
             block_on(a_start_that_was_cut_short_keeps_no_address(bed))
+        }),
+        ("a_pod_is_reached_wherever_its_start_was_interrupted", |bed| {
+            block_on(a_pod_is_reached_wherever_its_start_was_interrupted(bed))
+        }),
+        ("a_container_that_two_agents_start_runs_once", |bed| {
+            block_on(a_container_that_two_agents_start_runs_once(bed))
         }),
         ("no_container_seems_killed_as_it_starts_or_ends", no_container_seems_killed_as_it_starts_or_ends),
         ("containers_outlive_the_agent", |bed| block_on(containers_outlive_the_agent(bed))),
@@ -89,6 +110,17 @@ fn runtime(dir: &Path) -> ProcessRuntime {
     ProcessRuntime::new(Env::os(), &dir.join("process"), &program, "kstest0", "10.96.1.0/24").unwrap()
 }
 
+fn sandbox(dir: &Path, name: &str) -> SandboxSpec {
+    // The names of network namespaces follow from the UID, and all tests of the machine share them.
+    let uid = format!("{name}-{}", dir.file_name().unwrap().display());
+    SandboxSpec {
+        pod: PodIdentity { uid, namespace: "default".into(), name: name.into() },
+        hostname: name.into(),
+        log_dir: dir.join("logs").join(name),
+        ..SandboxSpec::default()
+    }
+}
+
 impl Bed {
     fn new() -> Self {
         let dir = TempDir::new().unwrap();
@@ -96,16 +128,7 @@ impl Bed {
     }
 
     fn sandbox(&self, name: &str) -> SandboxSpec {
-        SandboxSpec {
-            pod: PodIdentity {
-                uid: format!("{name}-{}", std::process::id()),
-                namespace: "default".into(),
-                name: name.into(),
-            },
-            hostname: name.into(),
-            log_dir: self.dir.path().join("logs").join(name),
-            ..SandboxSpec::default()
-        }
+        sandbox(self.dir.path(), name)
     }
 
     async fn clear(&self) {
@@ -254,7 +277,7 @@ async fn pods_have_networks_of_their_own(bed: &Bed) {
     let record: serde_json::Value = serde_json::from_str(&record).unwrap();
     let namespace = record["network_namespace"].as_str().unwrap();
     assert!(bed.runtime.observe().await.unwrap()[1].ready);
-    assert!(std::process::Command::new("ip").args(["netns", "del", namespace]).status().unwrap().success());
+    ip(&["netns", "del", namespace]).unwrap();
     assert!(!bed.runtime.observe().await.unwrap()[1].ready);
 }
 
@@ -281,6 +304,58 @@ async fn a_start_that_was_cut_short_keeps_no_address(bed: &Bed) {
     assert!(namespace.exists());
     let _next_agent = runtime(bed.dir.path());
     assert!(!namespace.exists(), "it answers at the address of the next pod");
+}
+
+/// Kills the agent after its first call of `ip`, then after its second, and so on, each time on a new node.
+async fn a_pod_is_reached_wherever_its_start_was_interrupted(bed: &Bed) {
+    const IP: &str = "#!/bin/sh\nPATH=${PATH#*:} ip \"$@\"; code=$?; echo >>\"$0.calls\"\n\
+        [ $(wc -l <\"$0.calls\") -lt $CALLS ] || kill -9 $PPID; exit $code\n";
+    let dir = bed.dir.path();
+    std::fs::write(dir.join("ip"), IP).unwrap();
+    std::fs::set_permissions(dir.join("ip"), PermissionsExt::from_mode(0o755)).unwrap();
+    let path = format!("{}:{}", dir.display(), std::env::var("PATH").unwrap());
+    for calls in 1.. {
+        std::fs::write(dir.join("ip.calls"), "").unwrap();
+        let mut agent = Command::new(std::env::current_exe().unwrap());
+        agent.arg("start-sandbox").arg(dir).env("PATH", &path).env("CALLS", calls.to_string());
+        if agent.status().unwrap().success() {
+            assert!(calls > 5, "the agent did not call this `ip`");
+            return;
+        }
+        // The kernel removes the interfaces of a deleted namespace late; an open one keeps them for certain.
+        let _held: Vec<File> = std::fs::read_dir("/run/netns")
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|entry| File::open(entry.path()).ok().filter(|_| is_of_this_node(&entry.file_name())))
+            .collect();
+        let next_agent = runtime(dir);
+        next_agent.start_sandbox(&bed.sandbox("cut")).await.unwrap();
+        assert_eq!(next_agent.observe().await.unwrap()[0].ip, "10.96.1.2", "after {calls} calls");
+        let answer = TcpStream::connect_timeout(&([10, 96, 1, 2], 1).into(), WAIT).unwrap_err();
+        assert_eq!(answer.kind(), ErrorKind::ConnectionRefused, "after {calls} calls");
+        bed.clear().await;
+        ip(&["link", "del", "kstest0"]).unwrap();
+    }
+}
+
+fn is_of_this_node(namespace: &OsStr) -> bool {
+    ip(&["link", "show", &namespace.to_string_lossy().replace("ks-", "v")]).is_ok()
+}
+
+/// An agent does not see a container whose supervisor has only just been started by the previous agent.
+async fn a_container_that_two_agents_start_runs_once(bed: &Bed) {
+    let (spec, runs) = (bed.sandbox("twice"), bed.dir.path().join("runs"));
+    std::fs::write(&runs, "").unwrap();
+    let mut container = script("c", "echo run >>/tmp/runs; exec sleep 600");
+    container.mounts = vec![Mount { host_path: runs.clone(), container_path: "/tmp/runs".into(), ..Mount::default() }];
+    let sandbox = bed.runtime.start_sandbox(&spec).await.unwrap();
+    let id = bed.runtime.start_container(&sandbox, &spec, &container).await.unwrap();
+    let dir = bed.dir.path().join("process").join(id.trim_start_matches("process://"));
+    let mut second = tokio::process::Command::new(std::env::current_exe().unwrap());
+    let second = second.arg("container-shim").arg(dir).kill_on_drop(true).status();
+    assert!(tokio::time::timeout(WAIT, second).await.unwrap().unwrap().success());
+    bed.until(&id, |container| container.is_running() && read(&runs) == "run\n").await;
 }
 
 fn no_container_seems_killed_as_it_starts_or_ends(bed: &Bed) {

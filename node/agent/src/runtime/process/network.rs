@@ -21,6 +21,11 @@ pub fn namespace_of(sandbox: &str) -> String {
     format!("ks-{}", short(sandbox))
 }
 
+/// The interface on the bridge that leads to a namespace.
+fn port_of(namespace: &str) -> String {
+    format!("v{}", namespace.trim_start_matches("ks-"))
+}
+
 /// False once a machine that was started anew has lost the namespace; the host's own (no name) is always there.
 pub fn exists(namespace: &str) -> bool {
     namespace.is_empty() || std::path::Path::new("/run/netns").join(namespace).exists()
@@ -50,18 +55,19 @@ impl Network {
         connected.map(|()| (namespace, address))
     }
 
+    /// An existing bridge may be incomplete: the previous agent may have stopped between any two steps.
     fn ensure_bridge(&self) -> io::Result<()> {
         if ip(&["link", "show", &self.bridge]).is_err() {
             ip(&["link", "add", &self.bridge, "type", "bridge"])?;
-            ip(&["addr", "add", &format!("{}.1/24", self.prefix), "dev", &self.bridge])?;
         }
+        ip(&["addr", "replace", &format!("{}.1/24", self.prefix), "dev", &self.bridge])?;
         ip(&["link", "set", &self.bridge, "up"]).map(drop)
     }
 
     fn wire(&self, namespace: &str, address: &str) -> io::Result<()> {
-        let outside = format!("v{}", namespace.trim_start_matches("ks-"));
-        // An earlier, broken start may have left the namespace behind.
-        let _ = ip(&["netns", "del", namespace]);
+        let outside = port_of(namespace);
+        // An interrupted start may have left both behind.
+        self.disconnect(namespace);
         ip(&["netns", "add", namespace])?;
         ip(&["link", "add", &outside, "type", "veth", "peer", "name", "eth0", "netns", namespace])?;
         ip(&["link", "set", &outside, "master", &self.bridge, "up"])?;
@@ -74,6 +80,8 @@ impl Network {
     /// Takes a namespace away, with its end of the bridge. Idempotent.
     pub fn disconnect(&self, namespace: &str) {
         if !namespace.is_empty() {
+            // The kernel would remove the port only later, and its name and address may be needed now.
+            let _ = ip(&["link", "del", &port_of(namespace)]);
             let _ = ip(&["netns", "del", namespace]);
         }
     }

@@ -36,6 +36,11 @@ use crate::constants::LOG_LINE_BYTES_MAX;
 pub fn shim_main(dir: &Path) -> i32 {
     // Whatever the agent's is: the container makes files as it would elsewhere.
     umask(USUAL_UMASK);
+    // A new agent starts a container again if the previous agent's supervisor has not written its record yet.
+    let lock = fs::File::open(dir);
+    if matches!(lock.as_ref().map(fs::File::try_lock), Ok(Err(fs::TryLockError::WouldBlock))) {
+        return 0;
+    }
     match supervise(dir) {
         Ok(exit) => {
             let _ = record::write(&dir.join("exit.json"), &exit);
