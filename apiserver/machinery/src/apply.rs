@@ -111,7 +111,11 @@ impl<'a> Writer<'a> {
         let mut mine =
             Entry { fields: owned_by_writes(schema, self.subresource, node.paths(&config)), ..self.entry(true) };
         let last = take(&mut entries, &mine);
-        let drops_fields = |last: &&Entry| last.api_version != mine.api_version || !mine.fields.covers(&last.fields);
+        // A field can also get lost on its way through another version.
+        let drops_fields = |last: &&Entry| {
+            entries.iter().chain([*last]).any(|entry| entry.api_version != mine.api_version)
+                || !mine.fields.covers(&last.fields)
+        };
         let dropping = last.as_ref().filter(drops_fields);
         let owners = dropping.map(|_| [&entries[..], std::slice::from_ref(&mine)].concat()).unwrap_or_default();
         // Kubernetes compares the result before Go's types have read it. The configuration's zeros then count, and so does

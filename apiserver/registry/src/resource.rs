@@ -181,6 +181,11 @@ pub trait Resource: Send + Sync + 'static {
         false
     }
 
+    /// The warning for such a client.
+    fn orphan_warning(&self) -> Option<&'static str> {
+        None
+    }
+
     /// True if finalizers without a domain are refused, but for the few known ones.
     fn has_strict_finalizers(&self) -> bool {
         true

@@ -27,6 +27,8 @@ pub struct Kind {
     pub create_on_update: bool,
     /// The dependents of a deleted object stay when the client does not say what becomes of them.
     pub orphans_dependents: bool,
+    /// The warning for such a client.
+    pub orphan_warning: Option<&'static str>,
     pub name: fn(&str) -> Vec<String>,
     pub default: fn(&mut Value),
     /// Sets what the server decides on creation.
@@ -66,6 +68,7 @@ impl Kind {
             unconditional_update: true,
             create_on_update: false,
             orphans_dependents: false,
+            orphan_warning: None,
             name: validation::dns1123_subdomain,
             default: |_| {},
             prepare: |_, _| {},
@@ -152,6 +155,10 @@ impl Resource for Kind {
 
     fn orphans_dependents(&self) -> bool {
         self.orphans_dependents
+    }
+
+    fn orphan_warning(&self) -> Option<&'static str> {
+        self.orphan_warning
     }
 
     fn validate_name(&self, name: &str) -> Vec<String> {

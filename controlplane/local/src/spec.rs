@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use keelstone_env::Env;
 use keelstone_lifecycle::config::POD_PIDS_DEFAULT;
 use serde::{Deserialize, Serialize};
 
@@ -149,9 +150,7 @@ impl ClusterSpec {
     pub fn save(&self, dir: &Path) -> io::Result<()> {
         fs::create_dir_all(dir)?;
         // Masters read it when they start.
-        let part = Self::file(dir).with_extension("part");
-        fs::write(&part, serde_json::to_string_pretty(self)?)?;
-        fs::rename(part, Self::file(dir))
+        Env::os().disk().write_atomically(&Self::file(dir), &serde_json::to_vec_pretty(self)?)
     }
 
     /// Plans a new cluster on free ports.

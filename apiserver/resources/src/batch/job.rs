@@ -44,6 +44,10 @@ pub static JOBS: Kind = Kind {
     has_status: true,
     revised: Some("spec"),
     orphans_dependents: true,
+    orphan_warning: Some(
+        "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or \
+         set propagationPolicy=Orphan to suppress this warning",
+    ),
     default: |object| {
         if let Some(spec) = child(object, "spec") {
             job_spec::default(spec);

@@ -32,11 +32,6 @@ const ANSWERS_WITH_OBJECT: [(&str, &[&str]); 3] = [
     ("storage.k8s.io", &["csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses"]),
 ];
 
-/// ReplicationControllers also keep their pods, but Kubernetes does not warn of that.
-const PODS_STAY: &str =
-    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to \
-                         remove them or set propagationPolicy=Orphan to suppress this warning";
-
 impl Call<'_> {
     pub(super) async fn delete(&self, body: Body) -> ApiResult<Response<Body>> {
         let (style, _) = self.context.negotiate(true)?;
@@ -84,11 +79,8 @@ impl Call<'_> {
     }
 
     fn warn_of_orphans(&self, options: &DeleteOptions) {
-        if self.store.resource().orphans_dependents()
-            && self.store.info().plural == "jobs"
-            && options.propagation_policy.is_none()
-        {
-            self.notes().warn(PODS_STAY);
+        if let (Some(warning), None) = (self.store.resource().orphan_warning(), options.propagation_policy) {
+            self.notes().warn(warning);
         }
     }
 }

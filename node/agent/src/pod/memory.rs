@@ -9,7 +9,7 @@ use keelstone_env::Backoff;
 use super::{
     ending::Ending,
     resize::{Allocation, Refusal},
-    view::{is_changed, newest, restarts_all},
+    view::{is_changed, newest, restarts_all, View},
 };
 use crate::{
     constants::{RESTART_BACKOFF_RESET_S, RESTART_BACKOFF_S_MAX, RESTART_BACKOFF_S_MIN},
@@ -175,7 +175,8 @@ impl PodMemory {
             };
             ended.push(container.name.clone());
         }
-        if all_restart {
+        // The containers of a pod that ends exit because they are stopped.
+        if all_restart && (View { pod, sandboxes, memory: self, now_unix_s }).grace_s().is_none() {
             let runs = inits.iter().chain(mains).filter_map(|c| newest(sandboxes, &c.name));
             self.past.extend(runs.map(|run| (run.name.clone(), run.attempt)));
         }

@@ -116,6 +116,28 @@ fn a_rule_that_restarts_all_containers_shows_in_the_status() {
 }
 
 #[test]
+fn containers_that_are_stopped_at_the_end_of_a_pod_do_not_restart_all() {
+    let rules = json!([{"action": "RestartAllContainers", "exitCodes": {"operator": "NotIn", "values": [0]}}]);
+    let side = json!({"name": "side", "restartPolicy": "Always", "restartPolicyRules": rules});
+    let spec = json!({"restartPolicy": "OnFailure", "initContainers": [side], "containers": [{"name": "a"}]});
+    for is_deleted in [false, true] {
+        let mut machine = admitted(spec.clone());
+        assert!(machine.settle(ROUNDS));
+        machine.end("a", 1);
+        assert!(machine.settle(ROUNDS));
+        if is_deleted {
+            delete(&mut machine.pod, machine.now_unix_s, 5);
+        }
+        machine.end("a", 0);
+        machine.end("side", 143);
+        machine.memory.count_ends(&machine.pod, &machine.sandboxes, machine.now_unix_s);
+        let lines = brief(&of(&machine));
+        assert!(lines.contains("a: terminated 0 Completed; last terminated 1 Error"), "{lines}");
+        assert!(machine.settle(ROUNDS) && machine.running().is_empty());
+    }
+}
+
+#[test]
 fn under_the_policy_never_a_new_image_that_does_not_start_fails_the_pod() {
     let mut machine = admitted(json!({"restartPolicy": "Never", "containers": [{"name": "a", "image": "one"}]}));
     assert!(machine.settle(ROUNDS));

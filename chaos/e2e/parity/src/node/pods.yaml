@@ -84,6 +84,7 @@ spec:
       name!: sidecar
       args!: {all: [sidecar, "8001"]}
       restartPolicy!: Always
+      restartPolicyRules: [{action!: RestartAllContainers, exitCodes!: &codes {operator!: {any: [In, NotIn]}, values!: [1]}}]
       startupProbe: {<<: *probe, httpGet!: &sidecar {path!: /sidecar, port!: 8001}, failureThreshold!: 30}
       readinessProbe: {<<: *probe, httpGet!: *sidecar}
       livenessProbe: {<<: *probe, httpGet!: *sidecar, initialDelaySeconds!: 2}
@@ -102,7 +103,7 @@ spec:
           restartPolicy!: Never
           restartPolicyRules!:
             - action!: {any: [Restart, RestartAllContainers]}
-              exitCodes!: {operator!: {any: [In, NotIn]}, values!: [1]}
+              exitCodes!: *codes
   volumes!:
     - {name!: empty, emptyDir!: {sizeLimit: 8Mi}}
     - {name!: memory, emptyDir!: {medium!: Memory, sizeLimit: {any: [8Mi, 1Gi]}}}

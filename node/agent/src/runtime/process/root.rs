@@ -14,7 +14,10 @@ use super::{
     is_rootless,
     record::{ContainerRecord, MountRecord},
 };
-use crate::{mounts, overlay::Overlay};
+use crate::{
+    mounts,
+    overlay::{self, Overlay},
+};
 
 const NOTHING: Option<&str> = None;
 
@@ -90,13 +93,7 @@ fn place(volume: &MountRecord) -> PathBuf {
 }
 
 fn bind(volume: &MountRecord, to: &Path) -> io::Result<()> {
-    if volume.host_path.is_dir() {
-        fs::create_dir_all(to)?;
-    } else if !to.exists() {
-        fs::create_dir_all(to.parent().unwrap_or(to))?;
-        fs::File::create(to)?;
-    }
-    mounts::bind(&volume.host_path, to)?;
+    overlay::bind(&volume.host_path, to, MsFlags::MS_REC)?;
     if volume.read_only {
         make_read_only(to)?;
     }
