@@ -9,7 +9,7 @@ use keelstone_env::Backoff;
 use super::{
     ending::Ending,
     resize::{Allocation, Refusal},
-    view::{is_changed, newest, restarts_all, View},
+    view::{is_changed, newest, restart_policy, restarts_all, View},
 };
 use crate::{
     constants::{RESTART_BACKOFF_RESET_S, RESTART_BACKOFF_S_MAX, RESTART_BACKOFF_S_MIN},
@@ -94,8 +94,8 @@ pub struct ContainerMemory {
     /// The id of a container that the node ends to start it anew. It stays once the container has been counted only if
     /// the cause was a new image.
     pub replacing: String,
-    /// The container that was counted was ended so (a probe had failed, the spec names another image): its exit code
-    /// does not decide whether it is started again.
+    /// The container that was counted was stopped to be restarted (a probe had failed, the spec names another image):
+    /// its exit code neither prevents that nor restarts other containers.
     pub replaced: bool,
     /// The image that the back-off is for. Another one is tried at once.
     pub image: String,
@@ -163,13 +163,14 @@ impl PodMemory {
             let probe_failed = [memory.startup, memory.liveness].contains(&ProbeState::Failure);
             let was_stopped = memory.replacing == newest.id;
             let has_new_image = was_stopped && is_changed(pod, container, newest);
-            all_restart |= restarts_all(container, code);
+            let replaced = was_stopped || (probe_failed && restart_policy(pod, container) != "Never");
+            all_restart |= !replaced && restarts_all(container, code);
             *memory = ContainerMemory {
                 failures,
                 retry_at_unix_s: ended_s.saturating_add(backoff_s(failures)),
                 counted: newest.id.clone(),
                 replacing: if has_new_image { newest.id.clone() } else { String::new() },
-                replaced: probe_failed || was_stopped,
+                replaced,
                 image,
                 ..ContainerMemory::default()
             };

@@ -208,12 +208,14 @@ impl<'a> View<'a> {
             }
         }
         let policy = restart_policy(self.pod, container);
+        if rule(container, code).is_some() {
+            return true;
+        }
         if let Some(memory) = self.memory(&container.name).filter(|m| m.replaced) {
             // Under `Never`, a new image gets one attempt.
             return policy != "Never" || (memory.has_new_image() && memory.start_failures == 0);
         }
         match policy {
-            _ if rule(container, code).is_some() => true,
             "Never" => false,
             "OnFailure" => code != 0,
             _ => true,

@@ -138,6 +138,19 @@ fn containers_that_are_stopped_at_the_end_of_a_pod_do_not_restart_all() {
 }
 
 #[test]
+fn a_new_image_restarts_only_its_container_whatever_the_rules_say() {
+    let rules = json!([{"action": "RestartAllContainers", "exitCodes": {"operator": "NotIn", "values": [0]}}]);
+    let ruled = json!({"name": "a", "image": "one", "restartPolicy": "Never", "restartPolicyRules": rules});
+    let mut machine = admitted(json!({"containers": [ruled, {"name": "b"}]}));
+    assert!(machine.settle(ROUNDS));
+    machine.pod.spec.as_mut().unwrap().containers[0].image = Some("two".into());
+    assert!(machine.settle(ROUNDS));
+    let lines = brief(&of(&machine));
+    assert!(lines.contains("a: running; last terminated 143 Error; ready; restarts 1"), "{lines}");
+    assert!(lines.ends_with("b: running; last none; ready; restarts 0"), "{lines}");
+}
+
+#[test]
 fn under_the_policy_never_a_new_image_that_does_not_start_fails_the_pod() {
     let mut machine = admitted(json!({"restartPolicy": "Never", "containers": [{"name": "a", "image": "one"}]}));
     assert!(machine.settle(ROUNDS));

@@ -100,7 +100,8 @@ spec:
         - <<: *container
           name!: b
           args!: *b
-          restartPolicy!: Never
+          restartPolicy!: {any: [Never, Never, OnFailure]}
+          livenessProbe: {<<: *probe, httpGet!: {path!: /b, port!: 8003}, initialDelaySeconds!: 2}
           restartPolicyRules!:
             - action!: {any: [Restart, RestartAllContainers]}
               exitCodes!: *codes
