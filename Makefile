@@ -493,6 +493,11 @@ e2e-consistency: deps build-chaos
 	@$(call programs,keelstone-sim)
 	@chaos/e2e/consistency/run $(BIN) $(DIR)/consistency
 
+## Run containers as an ordinary user: the tutorial, faults and cleanup (root)
+e2e-rootless: deps build-chaos
+	@$(SCRIPTS)/deps rootless
+	@chaos/e2e/rootless/run $(BIN)/keelstone
+
 ## Upgrade a cluster from an older release under load (root)
 ## Options: OLD=path (the older program; built if not set)
 e2e-upgrade: deps build-chaos

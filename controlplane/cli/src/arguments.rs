@@ -32,12 +32,17 @@ pub enum Command {
     ///
     /// For the logs of pods, use `kubectl logs`.
     Logs(keelstone_local::LogsArguments),
+    /// Runs a shell or a command in the local cluster's network.
+    ///
+    /// A cluster that runs containers without root has a network of its own, and its pods, Services and masters can be
+    /// reached only this way. KUBECONFIG is set to the cluster's.
+    Shell(keelstone_local::ShellArguments),
     /// Shows the health of a cluster.
     ///
     /// Lists the masters, leaders, nodes, certificates and backups, and suggests a fix for each problem.
     ///
     /// The exit code is 0 if the cluster is healthy, 3 if it is degraded, 4 if it cannot accept writes, and 1 if no
-    /// master responds.
+    /// master responds. When it lists the processes of a local cluster, the exit code is 0 whatever the health.
     Status(status::command::StatusArguments),
     /// Opens the web dashboard.
     ///
@@ -188,10 +193,24 @@ pub enum Command {
     /// Delays the packets that are sent to a device; started by `keelstone fault`.
     #[command(hide = true)]
     DelayPackets { device: String, delay_ms: u64 },
+    /// Forwards the API's port into the network of a cluster without root; started by `keelstone up`.
+    #[command(hide = true)]
+    Forward(keelstone_local::ClusterArguments),
     /// Terminates the pods of this node; run by systemd at shutdown.
     #[command(hide = true)]
     StopPods,
     /// Supervises one container of the `process` runtime; started by the agent.
     #[command(hide = true)]
     ContainerShim { dir: std::path::PathBuf },
+}
+
+/// Advice for the commands of similar tools, for which the most similar word would be the wrong suggestion.
+pub fn hint(word: &str) -> Option<String> {
+    let advice = match word {
+        "start" | "create" => "`keelstone up` starts a local cluster, and `keelstone init` one of several machines",
+        "stop" => "`keelstone down` stops a local cluster",
+        "list" | "get" => "`keelstone clusters` lists your local clusters",
+        _ => return None,
+    };
+    Some(format!("there is no command `{word}`; {advice}"))
 }

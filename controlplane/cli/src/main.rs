@@ -77,7 +77,7 @@ fn dispatch() -> u8 {
     }
     begin_log();
     let ended = match command {
-        Command::Up(arguments) => run(keelstone_local::up(arguments)),
+        Command::Up(arguments) => keelstone_local::up(arguments).map_err(Failure::from),
         Command::Down(arguments) => keelstone_local::down(&arguments).map_err(Failure::from),
         Command::Clusters => keelstone_local::list().map_err(Failure::from),
         Command::Delete(arguments) => keelstone_local::delete(&arguments).map_err(Failure::from),
@@ -90,7 +90,12 @@ fn dispatch() -> u8 {
         Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => keelstone_local::kill(&arguments).map_err(Failure::from),
         Command::Fault(arguments) => keelstone_local::fault::run(arguments).map_err(Failure::from),
-        Command::Experiment(arguments) => return own_code(run(commands::experiment::run(arguments)), &flags),
+        Command::Shell(arguments) => keelstone_local::shell(&arguments).map_err(Failure::from),
+        Command::Forward(arguments) => keelstone_local::forward(&arguments).map_err(Failure::from),
+        Command::Experiment(arguments) => {
+            let entered = keelstone_local::enter(&arguments.dir).map_err(|error| Failure::Usage(error.to_string()));
+            return own_code(entered.and_then(|()| run(commands::experiment::run(arguments))), &flags);
+        }
         Command::DelayPackets { device, delay_ms } => {
             run(keelstone_local::fault::delay_packets(&device, delay_ms, commands::asked_to_stop()))
         }
@@ -160,6 +165,9 @@ fn exit_code(ended: Result<(), Failure>, flags: &config::Flags) -> u8 {
 
 /// Reads the command line behind the program's name, with the files of `--config`.
 fn parse(words: &[String]) -> Result<(Command, config::Flags), Vec<String>> {
+    if let Some(hint) = words.first().and_then(|word| arguments::hint(word)) {
+        return Err(vec![hint]);
+    }
     let flags = words.split_first().map(|(command, rest)| config::Flags::expand(command, rest)).unwrap_or_default();
     if !flags.mistakes.is_empty() {
         return Err(flags.mistakes);

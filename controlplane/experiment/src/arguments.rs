@@ -15,7 +15,7 @@ use crate::constants::{CLIENTS_MAX, DURATION_MAX};
 pub struct ExperimentArguments {
     /// The directory of the cluster.
     #[arg(long, default_value = DEFAULT_DIR)]
-    pub(crate) dir: PathBuf,
+    pub dir: PathBuf,
     /// The faults, which hit random masters in turn [default: none].
     #[arg(long, value_delimiter = ',')]
     pub(crate) faults: Vec<FaultKind>,

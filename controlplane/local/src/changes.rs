@@ -7,6 +7,7 @@ use keelstone_status::shell_word;
 use super::{
     commands::UpArguments,
     process::Processes,
+    rootless::FORWARDER,
     spec::{ClusterSpec, Timings},
 };
 use crate::Error;
@@ -35,13 +36,14 @@ pub fn check(arguments: &UpArguments, dir: &Path, spec: &ClusterSpec) -> Result<
 /// Moves the load balancer to the port that was asked for. Port 0 keeps the old one if that is free.
 pub fn move_balancer(asked: Option<u16>, spec: &mut ClusterSpec, processes: &Processes) -> Result<(), Error> {
     let port = asked.filter(|port| *port != 0).unwrap_or(spec.balancer_port);
-    if port == spec.balancer_port && processes.running("balancer").is_some() {
+    let listener = if spec.has_user_namespace { FORWARDER } else { "balancer" };
+    if port == spec.balancer_port && processes.running(listener).is_some() {
         return Ok(());
     }
     let bind = |port| TcpListener::bind((spec.host, port))?.local_addr();
     let free = bind(port).or_else(|error| if asked == Some(0) { bind(0) } else { Err(error) });
     spec.balancer_port = free.map_err(|error| port_refusal(port, &error))?.port();
-    processes.stop(&["balancer".into()]);
+    processes.stop(&["balancer".into(), listener.into()]);
     Ok(())
 }
 

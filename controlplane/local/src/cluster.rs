@@ -38,7 +38,7 @@ pub fn ingress_name(worker: &str) -> String {
 
 /// The container runtime of a worker.
 pub fn containerd_of(dir: &Path, spec: &ClusterSpec, worker: &WorkerSpec) -> Containerd {
-    let containerd = Containerd::new(dir, &worker.name, &worker.pod_cidr);
+    let containerd = Containerd::new(dir, &worker.name, &worker.pod_cidr).with_cgroups(!spec.has_user_namespace);
     match &spec.network {
         Some(network) => containerd.routed().with_ipv6(network.dual_stack.then(|| ipv6::pod_cidr(worker))),
         None => containerd,

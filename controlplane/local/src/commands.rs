@@ -17,6 +17,7 @@ use super::{
     fault, known,
     network::{self, Network},
     process::Processes,
+    rootless,
     spec::{ClusterRequest, ClusterSpec, Timings, WORKERS_MAX},
 };
 use crate::Error;
@@ -45,11 +46,11 @@ pub struct UpArguments {
     /// The port of the API servers' load balancer from now on; 0 picks a free port [default: 6443 in a new cluster].
     #[arg(long)]
     port: Option<u16>,
-    /// How pods run: cri (containers), process (host processes), hollow (simulated, for scale tests) or auto (cri,
-    /// after checking that this machine supports it).
+    /// How pods run: cri (containers), process (host processes), hollow (simulated, for scale tests) or auto (cri;
+    /// without root, the first of the three that this machine allows).
     #[arg(long, default_value = "auto")]
     pub(super) runtime: String,
-    /// Creates a dual-stack cluster: nodes, pods and Services get IPv4 and IPv6 addresses (requires root and cri).
+    /// Creates a dual-stack cluster: nodes, pods and Services get IPv4 and IPv6 addresses (requires cri).
     #[arg(long)]
     dual_stack: bool,
     /// The workers that serve Ingresses from now on, as w1,w2. Without a value, no worker does [default: all].
@@ -119,7 +120,15 @@ pub(super) fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), 
     Ok((dir, spec, processes))
 }
 
-pub async fn up(arguments: UpArguments) -> Result<(), Error> {
+/// As [`existing`], from within the cluster's namespaces if it has its own. The process must have one thread.
+pub(super) fn entered(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Error> {
+    let (dir, spec, processes) = existing(dir)?;
+    rootless::join(&dir, &spec, &processes)?;
+    Ok((dir, spec, processes))
+}
+
+/// The process must have one thread.
+pub fn up(arguments: UpArguments) -> Result<(), Error> {
     let begun = Instant::now();
     let dir = absolute(&arguments.cluster.dir)?;
     // A perturbation that cannot be read is reported here, not in a master's log.
@@ -131,6 +140,7 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
     let mut spec = match ClusterSpec::load(&dir)? {
         Some(spec) => {
             changes::check(&arguments, &dir, &spec)?;
+            rootless::check_user(&dir, &spec)?;
             println!(
                 "the cluster in {} exists: {} masters, {} workers",
                 dir.display(),
@@ -153,7 +163,7 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
     };
     if arguments.dual_stack && !spec.network.as_ref().is_some_and(|network| network.dual_stack) {
         return Err(Error::Usage(format!(
-            "the cluster in {} has no IPv6: --dual-stack needs root and a new --dir",
+            "the cluster in {} has no IPv6: --dual-stack needs the runtime cri and a new --dir",
             dir.display()
         )));
     }
@@ -168,11 +178,13 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
     changes::move_balancer(arguments.port, &mut spec, &processes)?;
     spec.save(&dir)?;
     known::remember(&dir, &spec);
+    let program = std::env::current_exe()?;
+    rootless::start(&dir, &spec, &processes)?;
     private::directory(&dir.join("pki"))?;
     let cluster = Cluster {
         pki: Pki::open(&Env::os(), &dir.join("pki"))?,
         processes,
-        program: std::env::current_exe()?,
+        program,
         perturbation: arguments.perturbation.map(|file| file.canonicalize()).transpose()?,
         has_cached_pod_lists: arguments.plant.is_some(),
         spec,
@@ -190,7 +202,7 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
         for name in cluster.processes.names() {
             cluster.processes.signal(&name, Signal::SIGCONT);
         }
-        cluster.wait_ready().await?;
+        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(cluster.wait_ready())?;
         cluster.say_what_next(begun);
     }
     Ok(())
@@ -203,24 +215,11 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
             "a cluster has 1 to {MASTERS_MAX} masters and at most {WORKERS_MAX} workers"
         )));
     }
-    let runtime = match arguments.runtime.as_str() {
-        "cri" if geteuid().is_root() => "cri".to_owned(),
-        "auto" | "cri" => match containerd::usable() {
-            Ok(()) => "cri".to_owned(),
-            Err(why) => {
-                return Err(Error::Usage(format!(
-                    "containerd cannot run here ({why}). With --runtime process (make up RUNTIME=process) pods run as \
-                     processes of this machine, and can read and change all that you can, the cluster's keys too"
-                )))
-            }
-        },
-        "process" | "hollow" => arguments.runtime.clone(),
-        other => return Err(Error::Usage(format!("--runtime {other}: expected auto, cri, process or hollow"))),
-    };
+    let (runtime, is_root) = (runtime(&arguments.runtime)?.to_owned(), geteuid().is_root());
     if arguments.dual_stack && runtime != "cri" {
         return Err(Error::Usage("--dual-stack needs the runtime cri".into()));
     }
-    if runtime == "hollow" {
+    if arguments.runtime == "hollow" {
         println!("the hollow runtime only simulates containers");
     }
     let timings = if arguments.default_timings { Timings::DEFAULT } else { Timings::FAST };
@@ -228,7 +227,14 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
     let mut request = ClusterRequest { masters, workers, port, runtime, timings, network: None };
     let planned =
         |request: &ClusterRequest| ClusterSpec::plan(request).map_err(|error| changes::port_refusal(port, &error));
-    if request.runtime != "hollow" && geteuid().is_root() {
+    if request.runtime == "cri" && !is_root {
+        request.network = Some(Network::free(dir)?);
+        // An ordinary user has no cgroups.
+        let mut spec = ClusterSpec { has_user_namespace: true, pod_max_pids: None, ..planned(&request)? };
+        spec.network.iter_mut().for_each(|network| network.dual_stack = arguments.dual_stack);
+        return Ok(spec);
+    }
+    if request.runtime != "hollow" && is_root {
         request.network = Network::free(dir).map_err(no_network).ok();
         let mut spec = planned(&request)?;
         spec.network.iter_mut().for_each(|network| network.dual_stack = arguments.dual_stack);
@@ -243,6 +249,22 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
     planned(&request)
 }
 
+fn runtime(asked: &str) -> Result<&str, Error> {
+    let refusal = |why| {
+        Error::Usage(format!(
+            "containerd cannot run here ({why}). With --runtime process (make up RUNTIME=process) pods run as processes \
+             of this machine, and can read and change all that you can, the cluster's keys too"
+        ))
+    };
+    match (asked, geteuid().is_root()) {
+        ("cri", true) | ("process" | "hollow", _) => Ok(asked),
+        ("auto", true) => containerd::usable().map(|()| "cri").map_err(refusal),
+        ("cri", false) => rootless::check_containers().map(|()| "cri"),
+        ("auto", false) => Ok(rootless::best_runtime()),
+        _ => Err(Error::Usage(format!("--runtime {asked}: expected auto, cri, process or hollow"))),
+    }
+}
+
 fn no_network(why: std::io::Error) {
     println!(
         "cannot create a network for the cluster ({why}): masters and nodes use loopback addresses, \
@@ -251,7 +273,7 @@ fn no_network(why: std::io::Error) {
 }
 
 pub fn down(arguments: &ClusterArguments) -> Result<(), Error> {
-    let (dir, spec, processes) = existing(&arguments.dir)?;
+    let (dir, spec, processes) = entered(&arguments.dir)?;
     stop(&dir, &spec, &processes);
     println!("stopped; the data stays in {}", dir.display());
     Ok(())
@@ -297,7 +319,7 @@ pub fn status(dir: &Path) -> Result<(), Error> {
 }
 
 pub fn kill(arguments: &KillArguments) -> Result<(), Error> {
-    let (dir, spec, processes) = existing(&arguments.cluster.dir)?;
+    let (dir, spec, processes) = entered(&arguments.cluster.dir)?;
     let signal = match (arguments.stop, arguments.go_on) {
         (true, false) => Signal::SIGSTOP,
         (false, true) => Signal::SIGCONT,

@@ -11,6 +11,7 @@ use keelstone_agent::containerd;
 use super::{
     commands::{existing, no_cluster, stop},
     known::{self, Known},
+    rootless,
     spec::ClusterSpec,
 };
 use crate::Error;
@@ -73,5 +74,8 @@ fn remove(dir: &Path, spec: &ClusterSpec) -> io::Result<()> {
     if let Some(point) = containerd::mounts_below(dir)?.first() {
         return Err(io::Error::other(format!("{} is mounted; unmount it and try again", point.display())));
     }
-    fs::remove_dir_all(dir)
+    match fs::remove_dir_all(dir) {
+        Err(_) if spec.has_user_namespace => rootless::remove_files(dir),
+        removed => removed,
+    }
 }

@@ -25,3 +25,4 @@ pub use error::Error;
 pub use known::list;
 pub use load::{load, LoadArguments};
 pub use logs::{logs, LogsArguments};
+pub use rootless::{enter, forward, shell, ShellArguments};

@@ -1,6 +1,7 @@
 //! `keelstone load`. An image becomes an archive in the cluster's directory `images`, so it also survives a restart.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::{self, BufRead, BufReader},
     path::Path,
@@ -13,6 +14,7 @@ use flate2::bufread::MultiGzDecoder;
 use super::{
     cluster::{containerd_name, containerd_of},
     commands::{existing, ClusterArguments},
+    rootless,
 };
 use crate::Error;
 
@@ -40,19 +42,30 @@ pub fn load(arguments: &LoadArguments) -> Result<(), Error> {
     if workers.is_empty() {
         return Err(Error::Usage("no worker is running; run `keelstone up` first".into()));
     }
-    for image in &arguments.images {
+    let part = |image: &str| {
         let name = image.trim_end_matches(".tar").replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
-        let [part, archive] = ["part", "tar"].map(|kind| dir.join(format!("images/loaded-{name}.{kind}")));
-        let loaded = export(image, &part).and_then(|()| fs::rename(&part, &archive)).and_then(|()| {
-            workers.iter().try_for_each(|worker| {
-                println!("loading {image} into {}", worker.name);
-                // A broken archive would fail every later `up`.
-                containerd_of(&dir, &spec, worker).ready().inspect_err(|_| drop(fs::remove_file(&archive)))
-            })
-        });
-        drop(fs::remove_file(&part));
-        loaded.map_err(|error| Error::Failed(format!("cannot load {image}: {error}")))?;
-    }
+        dir.join(format!("images/loaded-{name}.part"))
+    };
+    let import = |image: &str| {
+        let archive = part(image).with_extension("tar");
+        fs::rename(part(image), &archive)?;
+        workers.iter().try_for_each(|worker| {
+            println!("loading {image} into {}", worker.name);
+            // A broken archive would fail every later `up`.
+            containerd_of(&dir, &spec, worker).ready().inspect_err(|_| drop(fs::remove_file(&archive)))
+        })
+    };
+    let images: BTreeSet<&str> = arguments.images.iter().map(String::as_str).collect();
+    let each = |step: &dyn Fn(&str) -> io::Result<()>| {
+        let failed = |image, error| Error::Failed(format!("cannot load {image}: {error}"));
+        images.iter().try_for_each(|image| step(image).map_err(|error| failed(image, error)))
+    };
+    // Podman would not find the user's images from within the cluster's user namespace.
+    let loaded = each(&|image| export(image, &part(image)))
+        .and_then(|()| rootless::join(&dir, &spec, &processes))
+        .and_then(|()| each(&import));
+    images.iter().for_each(|image| drop(fs::remove_file(part(image))));
+    loaded?;
     println!("Pods with the tag `latest` or without a tag need `imagePullPolicy: IfNotPresent` to use a loaded image.");
     Ok(())
 }

@@ -12,7 +12,7 @@ use keelstone_lifecycle::pki::Pki;
 use keelstone_status::shell_word;
 use serde_json::Value;
 
-use super::{cluster::Cluster, spec::Timings};
+use super::{cluster::Cluster, rootless::FORWARDER, spec::Timings};
 use crate::Error;
 
 const READY_WAIT: Duration = Duration::from_secs(120);
@@ -57,7 +57,12 @@ impl Cluster {
     fn dead(&self) -> Option<String> {
         let masters = self.spec.masters.iter().map(|m| m.name.clone());
         let workers = self.spec.workers.iter().map(|w| w.name.clone());
-        masters.chain(workers).chain(["balancer".to_owned()]).find(|name| self.processes.running(name).is_none())
+        let forwarder = self.spec.has_user_namespace.then(|| FORWARDER.to_owned());
+        masters
+            .chain(workers)
+            .chain(["balancer".to_owned()])
+            .chain(forwarder)
+            .find(|name| self.processes.running(name).is_none())
     }
 
     async fn missing(&self, env: &Env, tls: &dyn TlsConnector) -> Vec<String> {
@@ -107,6 +112,11 @@ impl Cluster {
         }
         if self.is_rootless() {
             println!("Without root, pods share this machine's network and your user, and Services do not work.");
+        }
+        if self.spec.has_user_namespace {
+            println!(
+                "Without root, resource limits are not enforced, and only `keelstone shell` reaches pods and Services."
+            );
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
         println!("\n{}", how_to_get_kubectl(&path, &self.dir.join("bin")));

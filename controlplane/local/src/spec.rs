@@ -52,6 +52,9 @@ pub struct ClusterSpec {
     /// Whether the masters have a backup. Those of a cluster of 0.2.0 or earlier have none.
     #[serde(default)]
     pub keeps_history: bool,
+    /// Whether it has containers without root, and so runs in namespaces of its own.
+    #[serde(default)]
+    pub has_user_namespace: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -205,6 +208,7 @@ impl ClusterSpec {
             ingress_workers: None,
             pod_max_pids: Some(POD_PIDS_DEFAULT.to_owned()),
             keeps_history: true,
+            has_user_namespace: false,
         })
     }
 

@@ -16,6 +16,7 @@ const STATUS_PATH: &str = "/statusz/cluster";
 /// From the cache, which needs no quorum; as a [`TABLE`], only the columns of `kubectl get`.
 pub const NODES_PATH: &str = "/api/v1/nodes?resourceVersion=0&includeObject=None";
 pub const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
+const FORBIDDEN_ADVICE: &str = "(the ClusterRole system:monitoring allows it)";
 const NO_ANSWER_ADVICE: &str =
     "Check the kubeconfig, and that a master runs: `systemctl status keelstone-server`, or `keelstone up`.";
 
@@ -93,7 +94,10 @@ pub async fn best_view<S: Server>(servers: &[S]) -> Result<(ClusterStatus, &S), 
     errors.sort();
     errors.dedup();
     let best = ClusterStatus::best_of(&views).map(|(index, status)| (status, sources[index]));
-    best.ok_or_else(|| format!("no master reports the cluster's status: {}. {NO_ANSWER_ADVICE}", errors.join("; ")))
+    best.ok_or_else(|| match errors.iter().find(|error| error.ends_with(FORBIDDEN_ADVICE)) {
+        Some(refusal) => format!("no master reports the cluster's status: {refusal}"),
+        None => format!("no master reports the cluster's status: {}. {NO_ANSWER_ADVICE}", errors.join("; ")),
+    })
 }
 
 /// A silent server is worth waiting for if the view has no leader, since it may be with the majority; and if a healthy
@@ -125,7 +129,7 @@ pub async fn read(server: &impl Server, path: &str, accept: &str, deadline: Inst
         let said = said.unwrap_or_else(|| String::from_utf8_lossy(&body).trim().to_owned());
         Err(match head.status {
             StatusCode::FORBIDDEN if path == STATUS_PATH => {
-                format!("{said} (the ClusterRole system:monitoring allows it)")
+                format!("{said} {FORBIDDEN_ADVICE}")
             }
             StatusCode::NOT_FOUND => format!("{} has no {path}: it is older, or not Keelstone", server.address()),
             _ => said,

@@ -196,7 +196,11 @@ impl ClusterStatus {
     /// Adds the faults that `keelstone fault` has injected.
     pub fn add_faults(&mut self, faults: &[impl ToString], installation: &Installation) {
         let faults: Vec<_> = faults.iter().map(ToString::to_string).collect();
-        self.add(problems::of_faults(&faults, installation));
+        let Some(injected) = problems::of_faults(&faults, installation) else { return };
+        for lost in self.problems.iter_mut().filter(|problem| problem.reason == Reason::MasterLost) {
+            lost.advice.insert_str(0, "If it still does not answer without the faults: ");
+        }
+        self.add([injected]);
     }
 
     /// Of the views of several masters, the one with the greatest rank is the nearest to the truth: it is from the side of

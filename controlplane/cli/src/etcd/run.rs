@@ -30,27 +30,28 @@ const FEATURE_LEVEL: &str = "KEELSTONE_FEATURE_LEVEL";
 pub fn run(arguments: &[String]) -> u8 {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let (settings, more) =
-        match flags::parse_all(arguments, &variables.collect(), |path| crate::commands::read_text(path)) {
-            Ok((Command::Help, _)) => {
-                print!("{}", flags::help());
-                return 0;
-            }
-            Ok((Command::Version, _)) => {
-                print!("{}", flags::version());
-                return 0;
-            }
-            Ok((Command::Run(settings), more)) => (*settings, more),
-            Err(FlagsError::Usage(text)) => {
-                eprint!("{text}\n{}", flags::help());
-                return EXIT_USAGE;
-            }
-            Err(FlagsError::Refused(text)) => {
-                log_to(&LogSettings { level: "info", outputs: vec!["default".into()], json: true }).unwrap_or_default();
-                tracing::error!(error = %text, "failed to verify flags");
-                return EXIT_FAILED;
-            }
-        };
+    // The file configures the log, so its warnings need another.
+    let read_file = |path: &Path| tracing::subscriber::with_default(crate::log(), || crate::commands::read_text(path));
+    let (settings, more) = match flags::parse_all(arguments, &variables.collect(), read_file) {
+        Ok((Command::Help, _)) => {
+            print!("{}", flags::help());
+            return 0;
+        }
+        Ok((Command::Version, _)) => {
+            print!("{}", flags::version());
+            return 0;
+        }
+        Ok((Command::Run(settings), more)) => (*settings, more),
+        Err(FlagsError::Usage(text)) => {
+            eprint!("{text}\n{}", flags::help());
+            return EXIT_USAGE;
+        }
+        Err(FlagsError::Refused(text)) => {
+            log_to(&LogSettings { level: "info", outputs: vec!["default".into()], json: true }).unwrap_or_default();
+            tracing::error!(error = %text, "failed to verify flags");
+            return EXIT_FAILED;
+        }
+    };
     if let Err(error) = log_to(&settings.log) {
         eprintln!("etcd: cannot write the log: {error}");
         return EXIT_FAILED;

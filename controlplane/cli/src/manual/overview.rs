@@ -7,7 +7,7 @@ use crate::arguments::Arguments;
 /// The headings, each with its commands. A command that is in no group still has its help, its manual page and its
 /// section in the reference.
 pub const GROUPS: [(&str, &[&str]); 7] = [
-    ("Local cluster", &["up", "down", "clusters", "delete", "load", "logs"]),
+    ("Local cluster", &["up", "down", "clusters", "delete", "load", "logs", "shell"]),
     (
         "Real cluster",
         &["init", "join", "token", "remove", "certs", "restore", "preflight", "reset", "machines", "import", "kubeadm"],

@@ -69,3 +69,10 @@ fn a_cluster_is_found_changed_and_deleted_also_without_its_directory() {
     home.prints("delete DIR", 0, "deleted");
     assert!(!dir.exists());
 }
+
+#[test]
+fn the_commands_of_similar_tools_lead_to_ours() {
+    let home = Home(TempDir::new().unwrap());
+    home.prints("create cluster", 2, "`keelstone up` starts a local cluster");
+    home.prints("stop", 2, "`keelstone down` stops");
+}

@@ -1,8 +1,11 @@
-//! `keelstone up --runtime process` for an ordinary user.
+//! `keelstone up` for an ordinary user who cannot have containers. `make e2e-rootless` tests one who can.
 
 use std::{
     fs,
-    os::unix::{fs::chown, process::CommandExt},
+    os::unix::{
+        fs::{chown, symlink},
+        process::CommandExt,
+    },
     path::Path,
     process::Command,
 };
@@ -29,6 +32,7 @@ fn as_user(dir: &Path, line: &str) -> (bool, String) {
     if geteuid().is_root() {
         command.uid(NOBODY).gid(NOBODY);
     }
+    command.env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
     let output = command.args(line.split(' ')).args(["--dir", "."]).current_dir(dir).output().unwrap();
     (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
@@ -46,9 +50,10 @@ fn pods_run_without_root_and_outlive_their_agent() {
         assert!(succeeded, "{line}: {printed}");
         printed
     };
+    symlink("/bin/false", dir.join("containerd")).unwrap();
     let (succeeded, printed) = as_user(dir, "up --runtime cri");
-    assert!(!succeeded && printed.contains("--runtime process"), "{printed}");
-    ok("up --masters 1 --workers 1 --port 0 --runtime process");
+    assert!(!succeeded && printed.contains("containerd is not installed"), "{printed}");
+    assert!(ok("up --masters 1 --workers 1 --port 0").contains("pods run as your own processes"));
     let cluster = Cluster::running_in(temporary);
 
     let create =

@@ -53,6 +53,13 @@ fn a_lost_master_and_a_lost_quorum_are_told_with_the_next_command() {
         .unwrap();
     let (code, error) = status(&as_nobody);
     assert!(code == 1 && error.to_string().contains("system:monitoring allows it"), "{error}");
+    assert!(!error.to_string().contains("that a master runs"), "{error}");
+
+    cluster.kill(&["balancer"]);
+    eventually("the lost load balancer is named", || {
+        let said = String::from_utf8(run(&["status", "--dir", &dir]).stderr).unwrap();
+        said.contains("kubectl cannot reach its server") && said.contains("Healthy")
+    });
 
     let lost = NAMES.iter().position(|name| now.1["storeLeader"] == *name).unwrap();
     let (frozen, left) = ((lost + 1) % 3, (lost + 2) % 3);

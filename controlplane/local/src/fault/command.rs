@@ -14,7 +14,12 @@ use super::{
     list::{self, Fault, Hosts, Links},
     MASTER_FLAG,
 };
-use crate::{commands::existing, process::Processes, spec::ClusterSpec, Error, DEFAULT_DIR};
+use crate::{
+    commands::{entered, existing},
+    process::Processes,
+    spec::ClusterSpec,
+    Error, DEFAULT_DIR,
+};
 
 /// Each slow link may take a process on every host.
 const FAULTS_MAX: usize = 16;
@@ -84,7 +89,7 @@ pub fn delay_ms(text: &str) -> Result<u64, String> {
 }
 
 pub fn run(FaultArguments { dir, action }: FaultArguments) -> Result<(), Error> {
-    let cluster @ (dir, spec, processes) = &existing(&dir)?;
+    let cluster @ (dir, spec, processes) = &entered(&dir)?;
     let faults = match action {
         Action::List => return Ok(list::load(dir).map(|faults| print(&faults))?),
         // Also with a damaged list.

@@ -13,7 +13,7 @@ use super::{
     list::Fault,
     rules::{delay_device, filters},
 };
-use crate::{network, process::Processes, spec::ClusterSpec, Error};
+use crate::{network, process::Processes, rootless, spec::ClusterSpec, Error};
 
 /// In the names of the processes that delay packets.
 const DELAY_MARK: &str = "-delay-";
@@ -21,7 +21,8 @@ const START_TIME_MAX: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub fn apply(dir: &Path, spec: &ClusterSpec, processes: &Processes, faults: &[Fault]) -> io::Result<()> {
-    if spec.network.is_none() {
+    // From the outside, the cluster is stopped or being deleted, and its filters go with its namespaces.
+    if spec.network.is_none() || rootless::is_outside(spec, processes) {
         return Ok(());
     }
     let (bridge, _) = network::names(dir);

@@ -33,6 +33,11 @@ pub fn usable() -> Result<(), String> {
     if !nix::unistd::geteuid().is_root() {
         return Err("not root".into());
     }
+    installed()
+}
+
+/// Which program is missing for containers; `Ok` if none.
+pub fn installed() -> Result<(), String> {
     for program in ["containerd", "runc", "ctr"] {
         let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !found.is_ok_and(|s| s.success()) {
@@ -79,6 +84,7 @@ pub struct Containerd {
     pod_cidr: String,
     pod_cidr_ipv6: Option<String>,
     masquerade: bool,
+    has_cgroups: bool,
 }
 
 impl Containerd {
@@ -91,6 +97,7 @@ impl Containerd {
             pod_cidr: pod_cidr.to_owned(),
             pod_cidr_ipv6: None,
             masquerade: true,
+            has_cgroups: true,
         }
     }
 
@@ -104,6 +111,12 @@ impl Containerd {
     #[must_use]
     pub fn with_ipv6(self, pod_cidr_ipv6: Option<String>) -> Self {
         Self { pod_cidr_ipv6, ..self }
+    }
+
+    /// Without cgroups, which an ordinary user cannot create, containers have no limits.
+    #[must_use]
+    pub fn with_cgroups(self, has_cgroups: bool) -> Self {
+        Self { has_cgroups, ..self }
     }
 
     /// Sockets have short paths (108 bytes), so it lies outside the cluster's folder.
@@ -177,6 +190,7 @@ disabled_plugins = [
   # Without it, a machine that withholds CAP_SYS_RESOURCE cannot start sandboxes.
   restrict_oom_score_adj = true
   disable_apparmor = true
+  disable_cgroup = {lacks_cgroups}
   sandbox_image = "{SANDBOX_IMAGE}"
   stream_server_address = "127.0.0.1"
   stream_server_port = "0"
@@ -198,6 +212,7 @@ disabled_plugins = [
             state = self.run_dir().join("state").display(),
             socket = self.socket().display(),
             cni = cni.display(),
+            lacks_cgroups = !self.has_cgroups,
         )
     }
 
