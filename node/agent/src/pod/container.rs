@@ -34,9 +34,40 @@ fn time_ns(unix_ns: i64) -> Time {
 
 pub(super) fn container_status(view: &View, container: &Container) -> ContainerStatus {
     match view.newest(&container.name) {
+        Some(newest) if awaits_turn(view, container, newest) => of_next_run(view, container, newest),
         Some(newest) => of_run(view, container, newest),
         None => of_told(view, container),
     }
+}
+
+/// All containers are restarted, and this one waits for those before it.
+fn awaits_turn(view: &View, container: &Container, newest: &ContainerState) -> bool {
+    view.is_past(newest) && !newest.is_running() && !matches!(view.next(container), Next::Wait(_))
+}
+
+/// A kubelet has removed the last run by now, and has counted the next.
+fn of_next_run(view: &View, container: &Container, last: &ContainerState) -> ContainerStatus {
+    ContainerStatus {
+        name: container.name.clone(),
+        image: container.image.clone().unwrap_or_default(),
+        restart_count: restart_count(view, container, last.attempt.saturating_add(1)),
+        started: Some(false),
+        state: Some(not_started(view, container)),
+        last_state: Some(ended(Some(restarted_with_all()))),
+        ..ContainerStatus::default()
+    }
+}
+
+/// It never falls, whatever the runtime has forgotten.
+fn restart_count(view: &View, container: &Container, attempt: u32) -> i32 {
+    i32::try_from(attempt).unwrap_or(i32::MAX).max(view.told(&container.name).map_or(0, |told| told.restart_count))
+}
+
+/// The number of the last run, if this status says that the container waits for its turn to restart with all others.
+pub(super) fn past_run(status: &ContainerStatus) -> Option<u32> {
+    let last = status.last_state.as_ref()?.terminated.as_ref()?;
+    let is_waiting = status.container_id.is_none() && *last == restarted_with_all();
+    u32::try_from(status.restart_count).ok()?.checked_sub(1).filter(|_| is_waiting)
 }
 
 /// The status of a container of which the runtime knows a run.
@@ -60,10 +91,7 @@ fn of_run(view: &View, container: &Container, newest: &ContainerState) -> Contai
         image: newest.image.clone(),
         image_id: newest.image_id.clone(),
         container_id: Some(newest.id.clone()),
-        // The restart count never falls, whatever the runtime has forgotten.
-        restart_count: i32::try_from(newest.attempt)
-            .unwrap_or(i32::MAX)
-            .max(view.told(&container.name).map_or(0, |told| told.restart_count)),
+        restart_count: restart_count(view, container, newest.attempt),
         ready,
         started: Some(started),
         last_state: Some(ended(end_before(view, container, newest, &state))),
@@ -127,6 +155,9 @@ pub fn logged_run(pod: &str, container: &ContainerStatus, previous: bool) -> Res
     }
     if !previous && (state.running.is_some() || state.terminated.is_some()) {
         return Ok(newest);
+    }
+    if let Some(run) = past_run(container) {
+        return Ok(run);
     }
     match last {
         // While a restart is awaited, the run before is the newest one.

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use keelstone_env::Backoff;
 
 use super::{
+    container::past_run,
     ending::Ending,
     resize::{Allocation, Refusal},
     view::{is_changed, newest, restart_policy, restarts_all, View},
@@ -123,7 +124,8 @@ pub enum ProbeState {
 
 impl PodMemory {
     /// Restores the probe results that an earlier agent has reported for containers that still run: they hold
-    /// until a probe says otherwise, so that the agent's own restart takes no pod from its Services.
+    /// until a probe says otherwise, so that the agent's own restart takes no pod from its Services. A restart of all
+    /// containers continues too.
     pub fn of_told(pod: &Pod, sandboxes: &[SandboxState]) -> Self {
         let mut memory = Self::default();
         let status = pod.status.as_ref();
@@ -133,6 +135,7 @@ impl PodMemory {
                 .is_some_and(|c| c.is_running() && Some(&c.id) == told.container_id.as_ref());
             let verdict = |good: bool| if good && same { ProbeState::Success } else { ProbeState::Unknown };
             let (startup, readiness) = (verdict(told.started == Some(true)), verdict(told.ready));
+            memory.past.extend(past_run(told).map(|run| (told.name.clone(), run)));
             memory.containers.insert(told.name.clone(), ContainerMemory { startup, readiness, ..Default::default() });
         }
         memory
@@ -164,7 +167,8 @@ impl PodMemory {
             let was_stopped = memory.replacing == newest.id;
             let has_new_image = was_stopped && is_changed(pod, container, newest);
             let replaced = was_stopped || (probe_failed && restart_policy(pod, container) != "Never");
-            all_restart |= !replaced && restarts_all(container, code);
+            let is_past = self.past.get(&container.name).is_some_and(|last| newest.attempt <= *last);
+            all_restart |= !replaced && !is_past && restarts_all(container, code);
             *memory = ContainerMemory {
                 failures,
                 retry_at_unix_s: ended_s.saturating_add(backoff_s(failures)),

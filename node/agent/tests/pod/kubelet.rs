@@ -1,6 +1,6 @@
 //! Statuses as a kubelet of 1.37 reports them in the generated comparison (docs/contributing/parity.md).
 
-use keelstone_agent::pod::{asked, Allocation};
+use keelstone_agent::pod::{asked, Allocation, PodMemory};
 use serde_json::{json, Value};
 
 use super::{
@@ -113,6 +113,28 @@ fn a_rule_that_restarts_all_containers_shows_in_the_status() {
     machine.end("a", 1);
     assert!(machine.settle(ROUNDS));
     assert_eq!(condition(&of(&machine), "AllContainersRestarting"), "False PodFailed");
+}
+
+#[test]
+fn containers_wait_for_their_turn_when_all_restart_also_under_a_new_agent() {
+    let rules = json!([{"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [42]}}]);
+    let ruled = json!({"name": "a", "restartPolicy": "Never", "restartPolicyRules": rules});
+    let mut machine = admitted(
+        json!({"restartPolicy": "Never", "initContainers": [{"name": "i"}], "containers": [ruled, {"name": "b"}]}),
+    );
+    for (name, code) in [("i", 0), ("a", 42)] {
+        assert!(machine.settle(ROUNDS));
+        machine.end(name, code);
+    }
+    assert!(machine.settle(ROUNDS));
+    let lines = brief(&of(&machine));
+    let waits = "b: waiting PodInitializing; last terminated 137 RestartingAllContainers; unready; restarts 1";
+    assert!(lines.starts_with("Pending") && lines.ends_with(waits), "{lines}");
+    report(&mut machine);
+    machine.memory = PodMemory::of_told(&machine.pod, &machine.sandboxes);
+    machine.end("i", 0);
+    assert!(machine.settle(ROUNDS));
+    assert_eq!(machine.running(), ["a", "b"]);
 }
 
 #[test]
