@@ -1,6 +1,7 @@
 //! Makes a program from a seed: several managers write a few objects of one kind, in every way that the API offers.
 
 mod definition;
+mod focus;
 mod odd;
 mod steps;
 pub(crate) mod template;
@@ -73,7 +74,8 @@ pub fn program(seed: u64) -> Program {
         setup.push(install(&format!("/api/v1/namespaces/{NAMESPACE}/serviceaccounts"), account));
     }
     let count = random.random_range(STEPS_MAX / 2..=STEPS_MAX);
-    let mut steps = Steps::new(random, &kind);
+    let focus = focus::Focus::new(seed, &mut random);
+    let mut steps = Steps::new(random, focus, &kind);
     setup.push(steps.first_list());
     Program { kind: kind.kind.clone(), setup, steps: steps.make(count) }
 }

@@ -3,7 +3,10 @@
 use rand::{rngs::StdRng, seq::IndexedRandom, Rng};
 use serde_json::{json, Value};
 
-use super::template::{sample, Extent};
+use super::{
+    focus::Choice,
+    template::{sample, Extent},
+};
 use crate::program::TWICE;
 
 /// These say which object is meant, so they always stay as they are.
@@ -39,11 +42,11 @@ pub(crate) fn remove(body: &mut Value, pointer: &str) {
 }
 
 /// Makes one value of the body odd. `other` is another body of the same kind.
-pub(super) fn spoil(random: &mut StdRng, body: &mut Value, other: &Value) {
+pub(super) fn spoil(random: &mut StdRng, oddity: &Choice, body: &mut Value, other: &Value) {
     let Some(pointer) = pointers(body).choose(random).cloned() else { return };
     let Some(value) = body.pointer_mut(&pointer) else { return };
     let other = other.pointer(&pointer).unwrap_or(value).clone();
-    match (random.random_range(0..10), &mut *value) {
+    match (oddity.make(random), &mut *value) {
         (0..=2, _) => *value = Value::Null,
         (3..=4, _) => *value = empty(value),
         (5, _) => {

@@ -10,6 +10,7 @@ use rand::{
 use serde_json::{json, Value};
 
 use super::{
+    focus::Focus,
     odd::{self, pointers},
     template::{sample, Extent},
     Kind, CATALOG,
@@ -21,13 +22,12 @@ const MERGE: &str = "merge-patch+json";
 const JSON_PATCH: &str = "json-patch+json";
 /// The API server has special rules for `kubectl`.
 const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
-/// The chance that a body has an odd value.
-const ODD_CHANCE: f64 = 0.3;
 /// The time for a policy to reach the caches of admission.
 const POLICY_PAUSE: &str = "300ms";
 
 pub(super) struct Steps<'a> {
     random: StdRng,
+    focus: Focus,
     kind: &'a Kind,
     /// The version and the object of the current step.
     api_version: &'a str,
@@ -40,8 +40,17 @@ pub(super) struct Steps<'a> {
 }
 
 impl<'a> Steps<'a> {
-    pub fn new(random: StdRng, kind: &'a Kind) -> Self {
-        Self { random, kind, api_version: "", name: "", last: BTreeMap::new(), deleted: BTreeSet::new(), replicas: 2 }
+    pub fn new(random: StdRng, focus: Focus, kind: &'a Kind) -> Self {
+        Self {
+            random,
+            focus,
+            kind,
+            api_version: "",
+            name: "",
+            last: BTreeMap::new(),
+            deleted: BTreeSet::new(),
+            replicas: 2,
+        }
     }
 
     /// Waits until the kind is served, and notes where the watch starts.
@@ -67,7 +76,7 @@ impl<'a> Steps<'a> {
     }
 
     fn next(&mut self) -> Vec<Step> {
-        let choice = self.random.random_range(0..100);
+        let choice = self.focus.request.make(&mut self.random);
         if self.kind.is_limited && self.random.random_bool(0.15) {
             return self.policy();
         }
@@ -133,9 +142,9 @@ impl<'a> Steps<'a> {
         if extent == Extent::Whole {
             self.last.insert(self.name, object.clone());
         }
-        if self.random.random_bool(ODD_CHANCE) {
+        if self.random.random_bool(self.focus.odd_chance) {
             let other = self.plain(Extent::Whole);
-            odd::spoil(&mut self.random, &mut object, &other);
+            odd::spoil(&mut self.random, &self.focus.oddity, &mut object, &other);
         }
         object
     }
@@ -148,7 +157,7 @@ impl<'a> Steps<'a> {
         }
         let manager = self.pick(&MANAGERS);
         let force = if content_type == APPLY && self.random.random_bool(0.6) { "&force=true" } else { "" };
-        let option = match self.random.random_range(0..20) {
+        let option = match self.focus.option.make(&mut self.random) {
             0 => "&dryRun=All",
             1..=3 => "&fieldValidation=Strict",
             4 => "&fieldValidation=Ignore",

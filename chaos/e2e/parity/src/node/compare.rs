@@ -11,9 +11,9 @@ use serde_json::{json, Value};
 use super::{
     cluster::{Cluster, OUR_NODE, THEIR_NODE},
     generate,
-    program::{items, Program, CONTAINERS},
+    program::{items, Program, Step, CONTAINERS},
     run::Run,
-    state::State,
+    state::{State, LAST_PROBED},
 };
 use crate::{
     alike::Difference,
@@ -102,7 +102,7 @@ impl Level for Nodes {
             Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
             runs => runs.map_err(steps::failure)?.into(),
         };
-        let mut taken = 0;
+        let (mut taken, mut probes_last) = (0, false);
         let ([_, theirs], differences) = loop {
             let (states, differences) = self.rest(&runs).await?;
             let Some(step) = program.steps.get(taken).filter(|_| differences.is_empty()) else {
@@ -111,12 +111,17 @@ impl Level for Nodes {
             let [ours, theirs] = &mut runs;
             try_join(ours.take(step, &states[0]), theirs.take(step, &states[1])).await?;
             taken += 1;
+            probes_last =
+                matches!(step, Step::FailProbes(_)) && ours.failing().any(|name| states[0].is_last_with_rule(name));
         };
         try_join(runs[0].end(), runs[1].end()).await.map_err(steps::failure)?;
         let Some(first) = differences.first() else {
             let reasons = theirs.events.iter().filter_map(|event| event.split(' ').nth(1));
             return Ok(Verdict::Same(reasons.chain(theirs.pod["status"]["phase"].as_str()).map(Into::into).collect()));
         };
+        if probes_last {
+            return Ok(Verdict::Ended(LAST_PROBED));
+        }
         let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
         let recorded = json!({"program": program, "state": theirs.to_value()});
         let recorded = serde_yaml_ng::to_string(&recorded).map_err(io::Error::other)?;

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, io};
 
-use keelstone_client::{ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions};
+use keelstone_client::{
+    constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
+};
 use serde_json::{json, Value};
 
 use super::{
@@ -58,14 +60,23 @@ impl<'a> Run<'a> {
     pub async fn state(&self) -> ClientResult<State> {
         let pod = json!(self.api("pods").get(POD).await?);
         let events = self.api("events").list(&ListOptions::default()).await?.items;
-        let events = events.iter().filter_map(|event| self.steady(&json!(event))).collect();
-        let mut state = State { pod, events, views: Default::default(), refusal: self.refusal };
+        let events: Vec<Value> = events.iter().map(|event| json!(event)).collect();
+        let normal = events.iter().filter(|event| event["type"] == "Normal");
+        let drops_events =
+            normal.map(|event| event["count"].as_u64().unwrap_or(1)).sum::<u64>() >= EVENT_BURST_MAX.into();
+        let events = events.iter().filter_map(|event| self.steady(event)).collect();
+        let mut state = State { pod, events, drops_events, views: Default::default(), refusal: self.refusal };
         let view = |(_, status): (&str, &Value)| {
             let view = self.process(status).and_then(|process| process.view());
             (text(&status["name"]).to_owned(), view.unwrap_or_else(|error| error.kind().to_string().into()))
         };
         state.views = state.running().map(view).collect();
         Ok(state)
+    }
+
+    /// The containers whose probes a step has made fail.
+    pub fn failing(&self) -> impl Iterator<Item = &str> {
+        self.failing.iter().map(String::as_str)
     }
 
     /// `None` for an event that depends on timing: a first probe can precede the container's server, and a node reports

@@ -19,9 +19,11 @@ const NO_LIMIT: &str =
 const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated amounts in `status.resources`.";
 const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has from its pod's limit.";
 const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
+pub(super) const LAST_PROBED: &str =
+    "A restart rule keeps the sandbox if a failed probe stops the last running container of a pod.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 6] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES, CPU_WEIGHT, CPU_SUM];
+pub const INTENDED: [&str; 7] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES, CPU_WEIGHT, CPU_SUM, LAST_PROBED];
 
 /// What differs between any two runs, and what stands for it.
 static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
@@ -42,6 +44,8 @@ pub(super) struct State {
     pub pod: Value,
     /// Each as its type, its reason and its container.
     pub events: BTreeSet<String>,
+    /// The node has reported as many `Normal` events as it may for one pod, and drops further ones.
+    pub drops_events: bool,
     /// What each running container sees.
     pub views: BTreeMap<String, Value>,
     /// The status code with which the last step was refused.
@@ -68,6 +72,13 @@ impl State {
         !self.has_ended() && (is_behind || backs_off || !has_begun)
     }
 
+    /// Whether the failure of this container's probes is the case of [`LAST_PROBED`].
+    pub fn is_last_with_rule(&self, name: &str) -> bool {
+        let spec = items(&self.pod["spec"]["containers"]).find(|container| container["name"] == name);
+        spec.is_some_and(|spec| spec["restartPolicy"] == "Never" && spec["restartPolicyRules"].is_array())
+            && self.running().all(|(field, status)| field != "containers" || status["name"] == name)
+    }
+
     fn has_ended(&self) -> bool {
         self.pod["status"]["phase"] == "Succeeded" || self.pod["status"]["phase"] == "Failed"
     }
@@ -83,7 +94,11 @@ impl State {
                 }
             }
         }
-        if self.events.contains("Normal ResizeCompleted") {
+        if self.drops_events || ours.drops_events {
+            theirs.events.retain(|event| !event.starts_with("Normal"));
+            theirs.events.extend(ours.events.iter().filter(|event| event.starts_with("Normal")).cloned());
+        }
+        if theirs.events.contains("Normal ResizeCompleted") {
             theirs.mend_resize(ours);
         }
         theirs
@@ -141,10 +156,10 @@ impl State {
             }
         }
         if status["phase"] == "Failed" {
-            // A kubelet fails a deleted pod that never started after it has made the conditions, for the earlier phase.
+            // A kubelet fails a deleted pod that is not initialized after it has made the conditions, for the earlier phase.
             let is_early = |condition: &&mut Value| {
                 condition["reason"] == "ContainersNotReady"
-                    || !has_run && condition["type"] == "AllContainersRestarting" && condition["reason"].is_null()
+                    || condition["type"] == "AllContainersRestarting" && condition["reason"].is_null()
             };
             for condition in items_mut(status.get_mut("conditions")).filter(is_early) {
                 condition["reason"] = "PodFailed".into();
@@ -191,7 +206,8 @@ mod tests {
     fn waiting(address: Option<&str>, event: &str, restarts: u32) -> Value {
         let container = json!({"name": "a", "restartCount": restarts, "state": {"waiting": {}}});
         let pod = json!({"status": {"phase": "Pending", "podIP": address, "containerStatuses": [container]}});
-        State { pod, events: [event.to_owned()].into(), views: BTreeMap::new(), refusal: None }.to_value()
+        State { pod, events: [event.to_owned()].into(), drops_events: false, views: BTreeMap::new(), refusal: None }
+            .to_value()
     }
 
     #[test]
@@ -209,6 +225,7 @@ mod tests {
             let [ours, theirs] = [ours, theirs].map(|requests| State {
                 pod: json!({"status": {"phase": phase, "resources": {"requests": requests}}}),
                 events: BTreeSet::new(),
+                drops_events: false,
                 views: BTreeMap::new(),
                 refusal: None,
             });
@@ -226,6 +243,7 @@ mod tests {
             let [ours, theirs] = both.map(|(shares, sum)| State {
                 pod: json!({"spec": spec, "status": {"resources": {"limits": {"cpu": sum}}}}),
                 events: [event.to_owned()].into(),
+                drops_events: false,
                 views: [("a".into(), json!({"cgroups": {"container": {"cpu.shares": shares}}}))].into(),
                 refusal: None,
             });
