@@ -243,6 +243,12 @@ real-short: build-chaos
 nightly: build-chaos
 	@$(call with-summary,sim model madsim differential bugs chaos e2e e2e-long)
 
+## Run the release's checklist in parts that can be resumed, and write one table
+## Options: PARTS="a b" (run these again) SKIP='reason' (for PARTS)
+## MINUTES=n (start no part after that time)
+release-check: deps-build
+	@$(call programs,keelstone-xtask) && $(BIN)/keelstone-xtask release-check $(DIR)/release-check
+
 ## Build a newer containerd than Debian's and test the agent with it (root, Go)
 containerd-2: deps
 	@$(ROCKS) && programs="$$($(SCRIPTS)/containerd)" && PATH="$$programs:$$PATH" cargo test -p keelstone-agent --test cri

@@ -4,6 +4,7 @@
 mod facts;
 mod named;
 mod promises;
+mod release_check;
 mod released;
 mod tidy;
 mod unit;
@@ -17,11 +18,12 @@ fn main() -> ExitCode {
         Some("facts") => facts::run(std::env::args().skip(2).collect()),
         Some("gates") => facts::gates::run(&std::env::args().skip(2).collect::<Vec<_>>()),
         Some("licences") => licences(),
+        Some("release-check") => release_check::run(std::env::args().nth(2)),
         Some("released") => released::run(&std::env::args().skip(2).collect::<Vec<_>>()),
         Some("tidy") => tidy::run(),
         Some("unit") => unit::run(std::env::args().nth(2)),
         _ => {
-            eprintln!("usage: keelstone-xtask facts|gates|licences|released|tidy|unit");
+            eprintln!("usage: keelstone-xtask facts|gates|licences|release-check|released|tidy|unit");
             ExitCode::from(2)
         }
     }

@@ -1,0 +1,75 @@
+//! The parts of the release's checklist. Each is one call of `make`.
+
+/// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
+const CHECKS: [(&str, &str); 22] = [
+    ("test", "test"),
+    ("audit", "audit"),
+    ("conformance", "conformance"),
+    ("wider", "conformance SUITE=wider"),
+    ("conformance-store", "conformance-store"),
+    ("conformance-etcd", "conformance-etcd"),
+    ("etcd-tests", "etcd-tests"),
+    ("differential", "differential"),
+    ("parity-api", "parity LEVEL=api SEEDS_PARITY=@00000..@19999"),
+    ("parity-controllers", "parity LEVEL=controllers SEEDS_PARITY=@0000..@1999"),
+    ("parity-node", "parity LEVEL=node SEEDS_PARITY=@000..@299"),
+    ("containerd-2", "containerd-2"),
+    ("sim", "sim"),
+    ("sim-lifecycle", "sim-lifecycle"),
+    ("model", "model"),
+    ("madsim", "madsim"),
+    ("bugs", "bugs"),
+    ("bugs-lifecycle", "bugs-lifecycle"),
+    ("chaos", "chaos"),
+    ("chaos-operator", "chaos-operator"),
+    ("mixed-masters", "mixed-masters"),
+    ("failover", "failover"),
+];
+/// Stands for the first digits of seeds.
+const SEED_PREFIX: char = '@';
+/// The first is a part of `make test`, and the second only stops machines.
+const NO_SUITES: [&str; 2] = ["e2e-short", "e2e-machines-down"];
+
+pub struct Part {
+    pub name: String,
+    pub arguments: String,
+}
+
+/// Each `revision`, a commit's hash, gets seeds of its own.
+pub fn all(makefile: &str, revision: &str) -> Vec<Part> {
+    let prefix = 1 + revision.get(..5).and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or_default();
+    let is_suite =
+        |target: &&str| (target.starts_with("e2e-") || target.starts_with("bench-")) && !NO_SUITES.contains(target);
+    let mut parts: Vec<Part> = Vec::new();
+    for (name, arguments) in CHECKS.into_iter().chain(targets(makefile).filter(is_suite).map(|name| (name, name))) {
+        // A target that sets a variable has two lines.
+        if parts.iter().all(|part| part.name != name) {
+            parts.push(Part { name: name.into(), arguments: arguments.replace(SEED_PREFIX, &prefix.to_string()) });
+        }
+    }
+    parts
+}
+
+fn targets(makefile: &str) -> impl Iterator<Item = &str> {
+    let is_name = |text: &&str| text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+    makefile.lines().filter_map(|line| Some(line.split_once(':')?.0)).filter(is_name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MAKEFILE: &str = include_str!("../../../../Makefile");
+
+    #[test]
+    fn each_part_is_a_target_and_each_suite_is_a_part() {
+        let parts = all(MAKEFILE, "000ff123");
+        for part in &parts {
+            assert!(targets(MAKEFILE).any(|target| part.arguments.split(' ').next() == Some(target)), "{}", part.name);
+        }
+        let arguments: Vec<&str> = parts.iter().map(|part| &*part.arguments).collect();
+        for expected in ["e2e-upgrade", "bench-api", "parity LEVEL=node SEEDS_PARITY=256000..256299"] {
+            assert_eq!(arguments.iter().filter(|one| **one == expected).count(), 1, "{expected}");
+        }
+    }
+}
