@@ -198,14 +198,20 @@ impl Call<'_> {
         let patch = Patch::read(self.context, &body, &schema, &request.manager, self.now_rfc3339())?;
         let (hook, namespace, name) = (Hook::new(self, request.dry_run), self.list_namespace(), self.name());
         let outcome = if patch.is_apply() {
-            self.store.apply(&request, namespace, name, patch.configuration()?, patch.force, &hook).await
+            let configuration = patch.configuration();
+            if configuration.is_err() && !patch.subresource.is_empty() {
+                // An apply to a subresource creates nothing, so a missing object is the first error.
+                self.store.get(namespace, name, "").await?;
+            }
+            self.store.apply(&request, namespace, name, configuration?, patch.force, &hook).await
         } else {
             let make = |current: Option<&Value>| patch.put_on(current);
             self.store.patch(&request, namespace, name, &PatchRequest { make: &make, apply: false }, &hook).await
         };
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
         // Kubernetes looks for the duplicate keys of a configuration only after it has merged it.
-        if !patch.is_apply() || !outcome.as_ref().is_err_and(|error| [400, 409].contains(&error.code)) {
+        let is_unmerged = |code| [400, 409].contains(&code) || (code == 404 && !patch.subresource.is_empty());
+        if !patch.is_apply() || !outcome.as_ref().is_err_and(|error| is_unmerged(error.code)) {
             self.warn(patch.warnings());
         }
         self.written(&outcome?)

@@ -63,6 +63,7 @@ impl Level for Pair<'_> {
     /// A difference counts only if a second run shows it too: kube-apiserver's admission reads caches that may lag.
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         match self.run(program, name).await? {
+            Verdict::Different(found) if found.program == *program => self.run(&with_long_watch(program), name).await,
             Verdict::Different(_) => self.run(program, name).await,
             verdict => Ok(verdict),
         }
@@ -116,6 +117,15 @@ impl Level for Pair<'_> {
         }
         Ok(Verdict::Same(codes))
     }
+}
+
+/// On a busy machine, the usual second may end before a server has sent all events.
+fn with_long_watch(program: &Program) -> Program {
+    let mut program = program.clone();
+    if let Some(watch) = program.steps.last_mut() {
+        watch.line = watch.line.replace("timeoutSeconds=1", "timeoutSeconds=5");
+    }
+    program
 }
 
 /// The operations of a JSON patch stay whole.

@@ -255,7 +255,7 @@ fn killed(reason: &str, message: &str) -> ContainerStateTerminated {
 /// In a pod that has ended, the containers whose turn had come no longer wait: they count as killed.
 pub(super) fn end_waiting(view: &View, inits: &mut [ContainerStatus], mains: &mut [ContainerStatus]) {
     let waits = |status: &ContainerStatus| status.state.as_ref().is_some_and(|state| state.waiting.is_some());
-    let has_run = |status: &ContainerStatus| status.container_id.is_some();
+    let has_run = |status: &ContainerStatus| status.container_id.is_some() || past_run(status).is_some();
     // A sidecar has been stopped by now, so only a main container can show that it had started.
     let last_init = view.inits().last().zip(inits.last());
     let is_initialized =

@@ -166,7 +166,8 @@ impl PodMemory {
             let probe_failed = [memory.startup, memory.liveness].contains(&ProbeState::Failure);
             let was_stopped = memory.replacing == newest.id;
             let has_new_image = was_stopped && is_changed(pod, container, newest);
-            let replaced = was_stopped || (probe_failed && restart_policy(pod, container) != "Never");
+            let replaced =
+                has_new_image || if probe_failed { restart_policy(pod, container) != "Never" } else { was_stopped };
             let is_past = self.past.get(&container.name).is_some_and(|last| newest.attempt <= *last);
             all_restart |= !replaced && !is_past && restarts_all(container, code);
             *memory = ContainerMemory {

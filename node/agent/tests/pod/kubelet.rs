@@ -1,6 +1,6 @@
 //! Statuses as a kubelet of 1.37 reports them in the generated comparison (docs/contributing/parity.md).
 
-use keelstone_agent::pod::{asked, Allocation, PodMemory};
+use keelstone_agent::pod::{asked, Allocation, PodMemory, ProbeState};
 use serde_json::{json, Value};
 
 use super::{
@@ -156,6 +156,23 @@ fn containers_that_are_stopped_at_the_end_of_a_pod_do_not_restart_all() {
         let lines = brief(&of(&machine));
         assert!(lines.contains("a: terminated 0 Completed; last terminated 1 Error"), "{lines}");
         assert!(machine.settle(ROUNDS) && machine.running().is_empty());
+    }
+}
+
+#[test]
+fn a_failed_probe_leaves_it_to_the_rules_only_under_the_policy_never() {
+    let rules = json!([{"action": "RestartAllContainers", "exitCodes": {"operator": "NotIn", "values": [0]}}]);
+    for (policy, restarts) in [("Never", 1), ("OnFailure", 0)] {
+        let ruled = json!({"name": "a", "restartPolicy": policy, "restartPolicyRules": rules});
+        let mut machine = admitted(json!({"containers": [ruled, {"name": "b"}]}));
+        assert!(machine.settle(ROUNDS));
+        let id = machine.container("a").unwrap().id.clone();
+        let memory = machine.memory.containers.entry("a".into()).or_default();
+        (memory.liveness, memory.replacing) = (ProbeState::Failure, id);
+        machine.end("a", 143);
+        assert!(machine.settle(ROUNDS));
+        let lines = brief(&of(&machine));
+        assert!(machine.running().len() == 2 && lines.ends_with(&format!("restarts {restarts}")), "{lines}");
     }
 }
 

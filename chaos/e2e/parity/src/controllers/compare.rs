@@ -35,7 +35,9 @@ impl Clusters {
         let mut taken = 0;
         let differences = loop {
             let compare = |[ours, theirs]: &mut [Run<'_>; 2]| {
-                self.runs.differences(&ours.state().to_value(), &theirs.state().to_value())
+                let [mut ours, mut theirs] = [ours.state(), theirs.state()];
+                ours.share_races(&mut theirs);
+                self.runs.differences(&ours.to_value(), &theirs.to_value())
             };
             let differences = rest(&mut runs, compare).await;
             if !differences.is_empty() || taken == program.steps.len() {

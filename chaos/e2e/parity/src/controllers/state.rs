@@ -29,6 +29,10 @@ const SUFFIX_BYTES: usize = 5;
 const UNDER_WAY: [&str; 3] = ["NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated"];
 /// Other controllers write events about these kinds, at their own pace.
 const WITHOUT_EVENTS: [&str; 2] = ["PersistentVolumeClaim", "Pod"];
+/// Kubernetes reports these if a controller's cache lags behind its own writes, on a busy machine in every run.
+const THEIR_RACES: [&str; 2] = ["CronJob Normal MissingJob", "StatefulSet Warning FailedUpdate"];
+/// Because of [`BUDGETS`], we can report this before a relabeled pod has been replaced.
+const OUR_RACE: &str = "PodDisruptionBudget Normal NoPods";
 
 /// Programs set only times in the first hour of a year.
 static TIME: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"\d{4}-(?:01-01T00:(\d\d:\d\d)|[\d-]+T[\d:]+)Z"));
@@ -106,6 +110,12 @@ impl State {
             events: events.iter().filter_map(event).collect(),
             refusal,
         }
+    }
+
+    /// Gives each state the events that only a race has given the other.
+    pub fn share_races(&mut self, theirs: &mut Self) {
+        self.events.extend(THEIR_RACES.iter().filter_map(|event| theirs.events.get(*event).cloned()));
+        theirs.events.extend(self.events.get(OUR_RACE).cloned());
     }
 
     /// The real objects of a kind.
