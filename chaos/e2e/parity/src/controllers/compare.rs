@@ -17,6 +17,7 @@ use crate::{
 
 /// Controllers race with one another and make random choices, so a difference counts only if this many runs show it.
 const RUNS: usize = 5;
+const LAST_EVENTS: &str = "The last events of a deleted workload race with the garbage collector.";
 
 pub struct Clusters {
     ours: Cluster,
@@ -51,6 +52,10 @@ impl Clusters {
         let state = theirs.state();
         try_join(ours.end(), theirs.end()).await?;
         let Some(first) = differences.first() else { return Ok(Verdict::Same(state.events.into_iter().collect())) };
+        let is_gone = state.objects(meta::kind(&program.workload)).next().is_none();
+        if is_gone && differences.iter().all(|difference| difference.at.starts_with("/events/")) {
+            return Ok(Verdict::Ended(LAST_EVENTS));
+        }
         let signature = format!("{}: {}", meta::kind(&program.workload), first.summary());
         let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
         let recorded = Recorded { program: program.clone(), state: state.to_value() }.to_string();
