@@ -70,9 +70,11 @@ pub(crate) fn refusal(sent: ClientResult<()>, is_eviction: bool) -> Result<Optio
     }
 }
 
-/// A timeout or an overload becomes [`io::ErrorKind::TimedOut`], after which the program is run again.
+/// A timeout, a lost connection or an overload becomes [`io::ErrorKind::TimedOut`], after which the program is run again.
 pub(crate) fn failure(error: ClientError) -> io::Error {
-    let is_slow = matches!(error.code(), 429 | 504) || error.to_string().contains("timed out");
+    let is_slow = matches!(error, ClientError::OutcomeUnknown(_))
+        || matches!(error.code(), 429 | 504)
+        || error.to_string().contains("timed out");
     io::Error::new(if is_slow { io::ErrorKind::TimedOut } else { io::ErrorKind::Other }, error)
 }
 

@@ -1,7 +1,7 @@
 //! The parts of the release's checklist. Each is one call of `make`.
 
 /// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 22] = [
+const CHECKS: [(&str, &str); 23] = [
     ("test", "test"),
     ("audit", "audit"),
     ("conformance", "conformance"),
@@ -11,6 +11,7 @@ const CHECKS: [(&str, &str); 22] = [
     ("etcd-tests", "etcd-tests"),
     ("differential", "differential"),
     ("parity-api", "parity LEVEL=api SEEDS_PARITY=@00000..@19999"),
+    ("parity-api-focused", "parity LEVEL=api SEEDS_PARITY=@000000000000..@000000004999"),
     ("parity-controllers", "parity LEVEL=controllers SEEDS_PARITY=@0000..@1999"),
     ("parity-node", "parity LEVEL=node SEEDS_PARITY=@000..@299"),
     ("containerd-2", "containerd-2"),

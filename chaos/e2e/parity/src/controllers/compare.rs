@@ -8,7 +8,7 @@ use keelstone_client::ClientResult;
 use keelstone_machinery::meta;
 use regex::Regex;
 
-use super::{cluster::Cluster, generate, program::Program, recorded::Recorded, rest::rest, run::Run};
+use super::{cluster::Cluster, generate, program::Program, recorded::Recorded, rest::rest, run::Run, state::SUSPENDED};
 use crate::{
     generate::{pointers, remove},
     level::{Finding, Level, Verdict},
@@ -52,6 +52,9 @@ impl Clusters {
         let state = theirs.state();
         try_join(ours.end(), theirs.end()).await?;
         let Some(first) = differences.first() else { return Ok(Verdict::Same(state.events.into_iter().collect())) };
+        if state.has_stuck_job() {
+            return Ok(Verdict::Ended(SUSPENDED));
+        }
         let is_gone = state.objects(meta::kind(&program.workload)).next().is_none();
         if is_gone && differences.iter().all(|difference| difference.at.starts_with("/events/")) {
             return Ok(Verdict::Ended(LAST_EVENTS));

@@ -19,9 +19,10 @@ const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediatel
 const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
+pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 6] = [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS];
+pub const INTENDED: [&str; 7] = [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, SUSPENDED];
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -29,8 +30,12 @@ const SUFFIX_BYTES: usize = 5;
 const UNDER_WAY: [&str; 3] = ["NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated"];
 /// Other controllers write events about these kinds, at their own pace.
 const WITHOUT_EVENTS: [&str; 2] = ["PersistentVolumeClaim", "Pod"];
-/// Kubernetes reports these if a controller's cache lags behind its own writes, on a busy machine in every run.
-const THEIR_RACES: [&str; 2] = ["CronJob Normal MissingJob", "StatefulSet Warning FailedUpdate"];
+/// Kubernetes reports these if a controller's cache lags, on a busy machine in every run.
+const THEIR_RACES: [&str; 3] = [
+    "CronJob Normal MissingJob",
+    "PodDisruptionBudget Warning CalculateExpectedPodCountFailed",
+    "StatefulSet Warning FailedUpdate",
+];
 /// Because of [`BUDGETS`], we can report this before a relabeled pod has been replaced.
 const OUR_RACE: &str = "PodDisruptionBudget Normal NoPods";
 
@@ -116,6 +121,15 @@ impl State {
     pub fn share_races(&mut self, theirs: &mut Self) {
         self.events.extend(THEIR_RACES.iter().filter_map(|event| theirs.events.get(*event).cloned()));
         theirs.events.extend(self.events.get(OUR_RACE).cloned());
+    }
+
+    /// The case of [`SUSPENDED`]: kube-apiserver refuses to finish a Job that has no start time.
+    pub fn has_stuck_job(&self) -> bool {
+        let is_decided =
+            |condition: &Value| condition["type"] == "SuccessCriteriaMet" || condition["type"] == "FailureTarget";
+        let mut unstarted =
+            self.objects("Job").map(|job| &job["status"]).filter(|status| status["startTime"].is_null());
+        unstarted.any(|status| status["conditions"].as_array().is_some_and(|all| all.iter().any(is_decided)))
     }
 
     /// The real objects of a kind.
