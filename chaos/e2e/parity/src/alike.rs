@@ -29,7 +29,7 @@ const ATOMIC: &str =
 const INVALID_FIRST: &str = "An apply that is malformed and also conflicts gets a 400, not a 409.";
 const ONE_WARNING: &str = "A duplicate field in a JSON patch gets one warning, not two.";
 const WHOLE_KEYS: &str = "A strategic merge patch finds a list item by a merge key such as `port: 80.0`.";
-pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key.";
+pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
 
 /// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
 pub const INTENDED: [&str; 19] = [
@@ -167,6 +167,7 @@ pub(crate) fn intended(step: &Step, ours: &Answer, theirs: &Answer, before: &Val
         200 | 422 if misses_item && has_port_twice(other) => Some(WHOLE_KEYS),
         201 if lacks_service && is_unallocated => Some(STATUS_CREATES),
         400 | 422 | 500 if lacks_service => Some(STATUS_CREATES),
+        500 if message == "no elements in any of the given slices" => Some(ORDER),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
         500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(DUPLICATES),
         200 | 201 if is_untracked && only_in(&[owners]) => Some(TRACKING),
