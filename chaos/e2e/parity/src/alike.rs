@@ -196,7 +196,8 @@ fn has_port_twice(answer: &Value) -> bool {
         || pointers(answer).iter().filter(|pointer| pointer.ends_with("/ports")).any(repeats)
 }
 
-/// True if only in `theirs` an update owns an atomic field that has not changed. Go tells an empty map from none there.
+/// True if only in `theirs` an update takes an atomic field that has not changed, or takes it from another manager. Go
+/// tells an empty map from none there.
 fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
     fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
         let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
@@ -207,14 +208,14 @@ fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
             key.strip_prefix("f:").is_some_and(|name| within(&our_fields[key], below, &now[name], &before[name]))
         })
     }
+    let lacks = |object: &Value, entry: &Value| {
+        let is_same = |own: &&Value| ["manager", "operation", "subresource"].iter().all(|key| own[key] == entry[key]);
+        let own = meta::managed_fields(object).iter().find(is_same).unwrap_or(&Value::Null);
+        within(&own["fieldsV1"], &entry["fieldsV1"], theirs, before)
+    };
     let mut updates = meta::managed_fields(theirs).iter().filter(|entry| entry["operation"] == "Update");
-    !is_custom(theirs)
-        && updates.any(|entry| {
-            let is_same =
-                |own: &&Value| ["manager", "operation", "subresource"].iter().all(|key| own[key] == entry[key]);
-            let own = meta::managed_fields(ours).iter().find(is_same).unwrap_or(&Value::Null);
-            within(&own["fieldsV1"], &entry["fieldsV1"], theirs, before)
-        })
+    let mut applies = meta::managed_fields(ours).iter().filter(|entry| entry["operation"] == "Apply");
+    !is_custom(theirs) && (updates.any(|entry| lacks(ours, entry)) || applies.any(|entry| lacks(theirs, entry)))
 }
 
 /// A failure without its messages, unless they are all that it says. It then matches any message.

@@ -13,14 +13,14 @@ use super::{
     generate,
     program::{items, Program, Step, CONTAINERS},
     run::Run,
-    state::{State, LAST_PROBED},
+    state::State,
 };
 use crate::{
     alike::Difference,
     generate::remove,
     level::{Finding, Level, Verdict},
     rest::{Pace, Rest, Seen},
-    steps::{self, Runs},
+    steps::{self, picked, Runs},
 };
 
 const PACE: Pace = Pace {
@@ -102,7 +102,7 @@ impl Level for Nodes {
             Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
             runs => runs.map_err(steps::failure)?.into(),
         };
-        let (mut taken, mut probes_last) = (0, false);
+        let (mut taken, mut excuse) = (0, None);
         let ([_, theirs], differences) = loop {
             let (states, differences) = self.rest(&runs).await?;
             let Some(step) = program.steps.get(taken).filter(|_| differences.is_empty()) else {
@@ -111,16 +111,15 @@ impl Level for Nodes {
             let [ours, theirs] = &mut runs;
             try_join(ours.take(step, &states[0]), theirs.take(step, &states[1])).await?;
             taken += 1;
-            probes_last =
-                matches!(step, Step::FailProbes(_)) && ours.failing().any(|name| states[0].is_last_with_rule(name));
+            excuse = excuse_for(step, &states[0]);
         };
         try_join(runs[0].end(), runs[1].end()).await.map_err(steps::failure)?;
         let Some(first) = differences.first() else {
             let reasons = theirs.events.iter().filter_map(|event| event.split(' ').nth(1));
             return Ok(Verdict::Same(reasons.chain(theirs.pod["status"]["phase"].as_str()).map(Into::into).collect()));
         };
-        if probes_last {
-            return Ok(Verdict::Ended(LAST_PROBED));
+        if let Some(sentence) = excuse {
+            return Ok(Verdict::Ended(sentence));
         }
         let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
         let recorded = json!({"program": program, "state": theirs.to_value()});
@@ -131,6 +130,12 @@ impl Level for Nodes {
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         steps::check(self, program, name, RUNS).await
     }
+}
+
+/// The intended difference that this step can cause from this state.
+fn excuse_for(step: &Step, state: &State) -> Option<&'static str> {
+    let Step::FailProbes(pick) = step else { return None };
+    state.excuse_for_stop(picked(state.running(), *pick)?.1["name"].as_str()?)
 }
 
 /// The pointers to the optional parts of a spec, the larger ones first.

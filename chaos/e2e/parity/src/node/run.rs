@@ -74,11 +74,6 @@ impl<'a> Run<'a> {
         Ok(state)
     }
 
-    /// The containers whose probes a step has made fail.
-    pub fn failing(&self) -> impl Iterator<Item = &str> {
-        self.failing.iter().map(String::as_str)
-    }
-
     /// `None` for an event that depends on timing: a first probe can precede the container's server, and a node reports
     /// a backoff only if it looks at the pod in the meantime.
     fn steady(&self, event: &Value) -> Option<String> {

@@ -21,9 +21,10 @@ const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has fro
 const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
 pub(super) const LAST_PROBED: &str =
     "A restart rule keeps the sandbox if a failed probe stops the last running container of a pod.";
+pub(super) const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 7] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES, CPU_WEIGHT, CPU_SUM, LAST_PROBED];
+pub const INTENDED: [&str; 8] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES, CPU_WEIGHT, CPU_SUM, LAST_PROBED, STOPPED];
 
 /// What differs between any two runs, and what stands for it.
 static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
@@ -72,11 +73,16 @@ impl State {
         !self.has_ended() && (is_behind || backs_off || !has_begun)
     }
 
-    /// Whether the failure of this container's probes is the case of [`LAST_PROBED`].
-    pub fn is_last_with_rule(&self, name: &str) -> bool {
-        let spec = items(&self.pod["spec"]["containers"]).find(|container| container["name"] == name);
-        spec.is_some_and(|spec| spec["restartPolicy"] == "Never" && spec["restartPolicyRules"].is_array())
-            && self.running().all(|(field, status)| field != "containers" || status["name"] == name)
+    /// The intended difference that can follow if the node stops this container now, because of its restart rules.
+    pub fn excuse_for_stop(&self, name: &str) -> Option<&'static str> {
+        let (field, status) = self.running().find(|(_, status)| status["name"] == name)?;
+        let spec = items(&self.pod["spec"][field]).find(|container| container["name"] == name)?;
+        let rule = items(&spec["restartPolicyRules"]).next()?;
+        let is_last = self.running().all(|(field, status)| field != "containers" || status["name"] == name);
+        if spec["restartPolicy"] == "Never" && is_last {
+            return Some(LAST_PROBED);
+        }
+        (rule["action"] == "RestartAllContainers" && status["restartCount"] != 0).then_some(STOPPED)
     }
 
     fn has_ended(&self) -> bool {
