@@ -1,4 +1,6 @@
 use async_trait::async_trait;
+use std::collections::BTreeSet;
+
 use keelstone_env::fault::{self, Point};
 use keelstone_machinery::{
     gvk::GroupResource,
@@ -250,5 +252,8 @@ fn set_finalizers(object: &mut Value, policy: Option<Propagation>) {
         Propagation::Background => {}
     }
     let finalizers: Vec<&str> = finalizers.iter().map(String::as_str).collect();
-    meta::set_finalizers(object, &finalizers);
+    // A repeated deletion keeps their order.
+    if BTreeSet::from_iter(&finalizers) != BTreeSet::from_iter(&meta::finalizers(object)) {
+        meta::set_finalizers(object, &finalizers);
+    }
 }

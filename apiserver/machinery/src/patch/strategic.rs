@@ -139,7 +139,7 @@ impl Merger {
                 };
                 let before = self.list(list, items, field)?;
                 let order = match patch.get(&format!("{ELEMENT_ORDER}{key}")) {
-                    Some(order) => element_order(order)?,
+                    Some(order) => element_order(order, list, field)?,
                     None => items,
                 };
                 reorder(list, &before, &indexes(order, field), field);
@@ -167,7 +167,8 @@ impl Merger {
         if let (Some(Value::Array(list)), Some(field)) = (original.get_mut(name), field) {
             self.check_stored_keys(list, field)?;
             let before = indexes(list, field);
-            reorder(list, &before, &indexes(element_order(order)?, field), field);
+            let order = element_order(order, list, field)?;
+            reorder(list, &before, &indexes(order, field), field);
         }
         Ok(())
     }
@@ -292,8 +293,12 @@ fn indexes(list: &[Value], field: &FieldFacts) -> BTreeMap<String, usize> {
     list.iter().enumerate().rev().map(|(at, item)| (identity(item, field), at)).collect()
 }
 
-fn element_order(order: &Value) -> Result<&[Value], String> {
-    order.as_array().map(Vec::as_slice).ok_or_else(|| "invalid patch format of setElementOrder list".to_owned())
+/// The items of an order for `list`.
+fn element_order<'a>(order: &'a Value, list: &[Value], field: &FieldFacts) -> Result<&'a [Value], String> {
+    let order = order.as_array().ok_or("invalid patch format of setElementOrder list")?;
+    let Some(key) = field.merge_key.as_deref().filter(|_| !list.is_empty()) else { return Ok(order) };
+    let keyless = order.iter().find(|item| item.is_object() && item.get(key).is_none());
+    keyless.map_or(Ok(order), |item| Err(no_merge_key(item, key)))
 }
 
 /// Orders a merged list. The items that the client names come in its `order`, the others as they were `before`;
