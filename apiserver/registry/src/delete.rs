@@ -1,6 +1,6 @@
-use async_trait::async_trait;
 use std::collections::BTreeSet;
 
+use async_trait::async_trait;
 use keelstone_env::fault::{self, Point};
 use keelstone_machinery::{
     gvk::GroupResource,

@@ -139,10 +139,11 @@ impl Merger {
                 };
                 let before = self.list(list, items, field)?;
                 let order = match patch.get(&format!("{ELEMENT_ORDER}{key}")) {
-                    Some(order) => element_order(order, list, field)?,
-                    None => items,
+                    Some(order) => indexes(element_order(order, list, field)?, field),
+                    // An item that is deleted and added again takes its new place.
+                    None => indexes(items.iter().filter(|item| item.get(DIRECTIVE).is_none()), field),
                 };
-                reorder(list, &before, &indexes(order, field), field);
+                reorder(list, &before, &order, field);
                 Ok(())
             }
             _ => {
@@ -166,7 +167,7 @@ impl Merger {
         let field = self.field(schema, name).filter(|field| field.patch_merge);
         if let (Some(Value::Array(list)), Some(field)) = (original.get_mut(name), field) {
             self.check_stored_keys(list, field)?;
-            let before = indexes(list, field);
+            let before = indexes(&*list, field);
             let order = element_order(order, list, field)?;
             reorder(list, &before, &indexes(order, field), field);
         }
@@ -186,7 +187,7 @@ impl Merger {
             if items.iter().chain(&*list).any(|item| item.is_object() || item.is_array()) {
                 return Err("invalid patch format of primitive list".to_owned());
             }
-            let before = indexes(list, field);
+            let before = indexes(&*list, field);
             let mut seen = BTreeSet::new();
             list.extend_from_slice(items);
             list.retain(|item| seen.insert(item.to_string()));
@@ -209,7 +210,7 @@ impl Merger {
         self.check_stored_keys(list, field)?;
         list.retain(|other| !gone.contains(&identity(other, field)));
         let schema = self.facts.struct_of(&field.shape).map_or(Schema::Unknown, Schema::Struct);
-        let before = indexes(list, field);
+        let before = indexes(&*list, field);
         let mut there = before.clone();
         let mut named = BTreeSet::new();
         for (key, item) in kept {
@@ -289,8 +290,12 @@ fn identity(item: &Value, field: &FieldFacts) -> String {
 }
 
 /// Where each item stands; of equal ones the first.
-fn indexes(list: &[Value], field: &FieldFacts) -> BTreeMap<String, usize> {
-    list.iter().enumerate().rev().map(|(at, item)| (identity(item, field), at)).collect()
+fn indexes<'a>(list: impl IntoIterator<Item = &'a Value>, field: &FieldFacts) -> BTreeMap<String, usize> {
+    let mut indexes = BTreeMap::new();
+    for (at, item) in list.into_iter().enumerate() {
+        indexes.entry(identity(item, field)).or_insert(at);
+    }
+    indexes
 }
 
 /// The items of an order for `list`.
