@@ -1,5 +1,7 @@
 //! The parts of the release's checklist. Each is one call of `make`.
 
+use crate::released::names::make_targets;
+
 /// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
 const CHECKS: [(&str, &str); 23] = [
     ("test", "test"),
@@ -42,18 +44,14 @@ pub fn all(makefile: &str, revision: &str) -> Vec<Part> {
     let is_suite =
         |target: &&str| (target.starts_with("e2e-") || target.starts_with("bench-")) && !NO_SUITES.contains(target);
     let mut parts: Vec<Part> = Vec::new();
-    for (name, arguments) in CHECKS.into_iter().chain(targets(makefile).filter(is_suite).map(|name| (name, name))) {
+    for (name, arguments) in CHECKS.into_iter().chain(make_targets(makefile).filter(is_suite).map(|name| (name, name)))
+    {
         // A target that sets a variable has two lines.
         if parts.iter().all(|part| part.name != name) {
             parts.push(Part { name: name.into(), arguments: arguments.replace(SEED_PREFIX, &prefix.to_string()) });
         }
     }
     parts
-}
-
-fn targets(makefile: &str) -> impl Iterator<Item = &str> {
-    let is_name = |text: &&str| text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
-    makefile.lines().filter_map(|line| Some(line.split_once(':')?.0)).filter(is_name)
 }
 
 #[cfg(test)]
@@ -66,7 +64,11 @@ mod tests {
     fn each_part_is_a_target_and_each_suite_is_a_part() {
         let parts = all(MAKEFILE, "000ff123");
         for part in &parts {
-            assert!(targets(MAKEFILE).any(|target| part.arguments.split(' ').next() == Some(target)), "{}", part.name);
+            assert!(
+                make_targets(MAKEFILE).any(|target| part.arguments.split(' ').next() == Some(target)),
+                "{}",
+                part.name
+            );
         }
         let arguments: Vec<&str> = parts.iter().map(|part| &*part.arguments).collect();
         for expected in ["e2e-upgrade", "bench-api", "parity LEVEL=node SEEDS_PARITY=256000..256299"] {

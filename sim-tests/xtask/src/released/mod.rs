@@ -10,7 +10,7 @@ mod commands;
 mod inventory;
 mod items;
 mod macros;
-mod names;
+pub mod names;
 mod signature;
 mod workspace;
 

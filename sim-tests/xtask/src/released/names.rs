@@ -40,7 +40,7 @@ fn etcd_flags(table: &str) -> impl Iterator<Item = &str> {
     calls.filter_map(|arguments| arguments.trim_start().strip_prefix('"')?.split('"').next())
 }
 
-fn make_targets(makefile: &str) -> impl Iterator<Item = &str> {
+pub fn make_targets(makefile: &str) -> impl Iterator<Item = &str> {
     let is_names = |text: &str| text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "- ".contains(c));
     let rules = makefile.lines().filter_map(|line| line.split_once(':'));
     rules
