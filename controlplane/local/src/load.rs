@@ -10,6 +10,7 @@ use std::{
 
 use clap::Args;
 use flate2::bufread::MultiGzDecoder;
+use keelstone_agent::containerd;
 
 use super::{
     cluster::{containerd_name, containerd_of},
@@ -44,7 +45,8 @@ pub fn load(arguments: &LoadArguments) -> Result<(), Error> {
     }
     let part = |image: &str| {
         let name = image.trim_end_matches(".tar").replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
-        dir.join(format!("images/loaded-{name}.part"))
+        // Two names may differ only in their punctuation.
+        dir.join(format!("images/loaded-{name}-{}.part", containerd::tag(Path::new(image))))
     };
     let import = |image: &str| {
         let archive = part(image).with_extension("tar");

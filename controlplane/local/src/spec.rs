@@ -127,7 +127,7 @@ pub struct ClusterRequest {
 }
 
 impl ClusterSpec {
-    fn file(dir: &Path) -> PathBuf {
+    pub(crate) fn file(dir: &Path) -> PathBuf {
         dir.join("cluster.json")
     }
 

@@ -105,7 +105,7 @@ pub fn join(dir: &Path, spec: &ClusterSpec, processes: &Processes) -> Result<(),
 
 /// Another user, even root, would have other IDs in the namespaces.
 pub fn check_user(dir: &Path, spec: &ClusterSpec) -> Result<(), Error> {
-    match fs::metadata(dir.join("cluster.json"))?.uid() {
+    match fs::metadata(ClusterSpec::file(dir))?.uid() {
         owner if spec.has_user_namespace && owner != geteuid().as_raw() => {
             Err(Error::Usage(format!("the user {owner} created this cluster without root; run this as that user")))
         }
