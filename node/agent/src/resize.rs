@@ -8,7 +8,7 @@ use serde_json::{json, Value};
 
 use crate::{
     admit::{self, AdmitContext},
-    pod::{asked, asks_for, container, lock, with_given, Allocation, Refusal},
+    pod::{asks_for, container, lock, with_given, Allocation, Refusal},
     runtime::RuntimeError,
     worker::{PodSnapshot, Worker},
 };
@@ -45,7 +45,7 @@ impl Worker {
         memory.resize_error = None;
         self.is_resizing.store(true, Relaxed);
         self.tell_of_resize(pod, "ResizeStarted", "started", None);
-        memory.allocation = Some(Allocation { given: asked(pod), ..allocation });
+        memory.allocation.iter_mut().for_each(|allocation| allocation.grant(pod));
         pod.clone()
     }
 

@@ -117,7 +117,7 @@ impl Images {
         let Some(name) = ImageName::parse(image) else {
             return Err(refused("InvalidImageName", "invalid image name".into()));
         };
-        let credentials = pull_secrets::credentials(shared, pod, &name.repository).await;
+        let (credentials, unusable) = pull_secrets::credentials(shared, pod, &name.repository).await;
         let present = match (policy, store.image(&name.tagged).await) {
             (_, Err(error @ RuntimeError::Unavailable(_))) => return Err(error),
             ("Always", _) => None,
@@ -139,17 +139,22 @@ impl Images {
         }
         let begun = self.env.now();
         tell(EventType::Normal, "Pulling", format!("Pulling image \"{image}\""));
-        let pulled =
-            Box::pin(self.pull(shared, store, &name, credentials, sandbox)).await.map_err(|error| match error {
-                RuntimeError::Unavailable(_) => error,
-                // The contract's own names of two causes; all other text is the runtime's.
-                error => {
-                    let said = error.to_string();
-                    let known = ["RegistryUnavailable", "SignatureValidationFailed"];
-                    let reason = known.into_iter().find(|reason| said.starts_with(reason));
-                    refused(reason.unwrap_or("ErrImagePull"), said)
-                }
-            })?;
+        let pulled = Box::pin(self.pull(shared, store, &name, credentials, sandbox)).await;
+        // Many charts name a secret that only some installations have, so it matters only if the pull fails.
+        if pulled.is_err() && !unusable.is_empty() {
+            let text = format!("pull secrets that cannot be used: {}", unusable.join(", "));
+            shared.events.warning(pod, "FailedToRetrieveImagePullSecret", text);
+        }
+        let pulled = pulled.map_err(|error| match error {
+            RuntimeError::Unavailable(_) => error,
+            // The contract's own names of two causes; all other text is the runtime's.
+            error => {
+                let said = error.to_string();
+                let known = ["RegistryUnavailable", "SignatureValidationFailed"];
+                let reason = known.into_iter().find(|reason| said.starts_with(reason));
+                refused(reason.unwrap_or("ErrImagePull"), said)
+            }
+        })?;
         let took_s = self.env.now().duration_since(begun).as_secs_f64();
         let text = format!("Successfully pulled image \"{image}\" in {took_s:.3}s ({} bytes)", pulled.bytes);
         tell(EventType::Normal, "Pulled", text);

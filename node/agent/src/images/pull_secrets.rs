@@ -12,10 +12,11 @@ fn references(pod: &Pod) -> &[LocalObjectReference] {
     pod.spec.as_ref().and_then(|spec| spec.image_pull_secrets.as_deref()).unwrap_or_default()
 }
 
-/// The pod's credentials for a repository. Those of a secret that cannot be read now come from the pod's checkpoint.
-pub async fn credentials(shared: &Shared, pod: &Pod, repository: &str) -> Vec<Credential> {
+/// The pod's credentials for a repository, and why the other secrets cannot be used. The credentials of a secret that
+/// cannot be read now come from the pod's checkpoint.
+pub async fn credentials(shared: &Shared, pod: &Pod, repository: &str) -> (Vec<Credential>, Vec<String>) {
     if references(pod).is_empty() {
-        return Vec::new();
+        return Default::default();
     }
     let (checkpoints, part) = (&shared.checkpoints, Part::Credentials(repository));
     let last: Option<Vec<Credential>> = checkpoints.get(pod.uid(), part);
@@ -33,10 +34,6 @@ pub async fn credentials(shared: &Shared, pod: &Pod, repository: &str) -> Vec<Cr
             causes.push(format!("{name} ({why})"));
         }
     }
-    if !causes.is_empty() {
-        let text = format!("pull secrets that cannot be used: {}", causes.join(", "));
-        shared.events.warning(pod, "FailedToRetrieveImagePullSecret", text);
-    }
     let mut all = fresh.of(repository);
     let has_failed = |last: &Credential| last.secret.as_ref().is_some_and(|secret| failed.contains(&secret.name));
     let kept: Vec<Credential> = last.into_iter().flatten().filter(|c| has_failed(c) && !all.contains(c)).collect();
@@ -44,7 +41,7 @@ pub async fn credentials(shared: &Shared, pod: &Pod, repository: &str) -> Vec<Cr
     if is_complete {
         checkpoints.put(pod.uid(), part, &all).await;
     }
-    all
+    (all, causes)
 }
 
 /// Saves the credentials for all images of a running pod, as far as its checkpoint lacks them.

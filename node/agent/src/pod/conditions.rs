@@ -29,7 +29,12 @@ fn no(reason: &'static str, message: impl Into<String>) -> Verdict {
 
 /// All conditions of the pod: conditions that others own are kept. `statuses` covers all containers.
 pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[ContainerStatus]) -> Vec<PodCondition> {
-    let has_run = statuses.iter().any(|status| status.container_id.is_some());
+    let was_made = |one: &PodCondition| {
+        one.type_ == "PodReadyToStartContainers"
+            && (one.status == "True" || one.message.as_deref() == Some(STOPPED_SANDBOX))
+    };
+    let had_sandbox =
+        statuses.iter().any(|status| status.container_id.is_some()) || old.conditions.iter().flatten().any(was_made);
     let sandbox = match (view.sandbox(), view.sandboxes.is_empty()) {
         // A kubelet makes the sandbox only after the volumes; Jobs and queues take this condition as the sign of both.
         (Some(sandbox), _) if sandbox.containers.is_empty() && is_preparing(view) => {
@@ -37,7 +42,7 @@ pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[
         }
         (Some(_), _) => YES,
         // A kubelet removes a deleted pod's sandbox only after the last status.
-        (None, _) if view.is_over() => no("PodSandboxNotReady", if has_run { STOPPED_SANDBOX } else { NO_SANDBOX }),
+        (None, _) if view.is_over() => no("PodSandboxNotReady", if had_sandbox { STOPPED_SANDBOX } else { NO_SANDBOX }),
         (None, true) => no("PodSandboxNotReady", NO_SANDBOX),
         (None, false) => no("PodSandboxNotReady", STOPPED_SANDBOX),
     };

@@ -32,6 +32,16 @@ impl Allocation {
         self.actual.extend(of_pod(pod).map(|resources| (format!("{id}{OF_POD}"), resources.clone())));
     }
 
+    /// Allocates what the pod asks for.
+    pub(crate) fn grant(&mut self, pod: &Pod) {
+        // The runs so far have no resources of the pod, which is now a difference to act on.
+        if of_pod(pod).is_some() && !self.given.contains_key(OF_POD) {
+            let keys: Vec<String> = self.actual.keys().map(|id| format!("{id}{OF_POD}")).collect();
+            self.actual.extend(keys.into_iter().map(|key| (key, ResourceRequirements::default())));
+        }
+        self.given = asked(pod);
+    }
+
     pub(crate) fn forget(&mut self, has_ended: impl Fn(&str) -> bool) {
         self.actual.retain(|key, _| !has_ended(key.strip_suffix(OF_POD).unwrap_or(key)));
     }
@@ -163,6 +173,21 @@ mod tests {
             let container = container(resources.clone());
             assert_eq!(change(&container, container.resources.as_ref(), &actual), expected, "{resources}");
         }
+    }
+
+    #[test]
+    fn a_run_lacks_the_resources_that_its_pod_gets_later() {
+        let own = container(json!({}));
+        let pod = |resources| -> Pod {
+            serde_json::from_value(json!({"spec": {"containers": [own], "resources": resources}})).unwrap()
+        };
+        let (before, after) = (pod(json!(null)), pod(json!({"limits": {"cpu": "1"}})));
+        let mut allocation = Allocation { given: asked(&before), ..Allocation::default() };
+        allocation.actuate("run", &before, &own);
+        allocation.grant(&after);
+        assert_eq!(change(&own, of_pod(&after), allocation.actual_of_pod("run").unwrap()), Change::InPlace);
+        allocation.actuate("run", &after, &own);
+        assert_eq!(allocation.actual_of_pod("run"), of_pod(&after));
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! A pod's status, from the same view as the plan. Pure.
 
 use k8s_openapi::api::core::v1::{
-    Container, ContainerStatus, HostIP, Pod, PodIP, PodStatus, VolumeMount, VolumeMountStatus,
+    Container, ContainerStatus, HostIP, Pod, PodIP, PodStatus, ResourceRequirements, VolumeMount, VolumeMountStatus,
 };
 
 use super::{
     conditions::conditions,
     container::{container_status, end_waiting, time},
-    memory::PodMemory,
+    memory::{Failure, PodMemory},
     phase::phase,
     resources,
     spec::{container, ephemerals},
@@ -19,6 +19,22 @@ use crate::runtime::SandboxState;
 pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip: &str, now_unix_s: i64) -> PodStatus {
     let view = View { pod, sandboxes, memory, now_unix_s };
     let old = pod.status.clone().unwrap_or_default();
+    let why = memory.failed.clone();
+    let explain = |why: Option<Failure>| {
+        why.map_or_else(|| (old.reason.clone(), old.message.clone()), |why| (Some(why.reason), Some(why.message)))
+    };
+    let start_time = old.start_time.clone().or_else(|| Some(time(memory.began_unix_s.unwrap_or(now_unix_s))));
+    let is_rejected = match old.phase.as_deref() {
+        Some("Failed") => true,
+        Some("Succeeded") => false,
+        _ => why.is_some() && memory.allocation.is_none(),
+    };
+    // A pod that the node has rejected reports only why.
+    if is_rejected && sandboxes.is_empty() && old.container_statuses.is_none() {
+        let (reason, message) = explain(why);
+        let (phase, observed_generation) = (Some("Failed".to_owned()), view.observed_generation());
+        return PodStatus { phase, reason, message, start_time, observed_generation, ..old };
+    }
     let of = |containers: &[Container]| containers.iter().map(|c| container_status(&view, c)).collect::<Vec<_>>();
     let (mut inits, mut mains) = (of(view.inits()), of(view.mains()));
     mains.sort_by(|a, b| a.name.cmp(&b.name));
@@ -28,9 +44,14 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
     if matches!(phase, "Succeeded" | "Failed") && memory.allocation.is_some() {
         end_waiting(&view, &mut inits, &mut mains);
     }
-    // Nobody waits for ephemeral containers: they are neither ready nor started.
-    let ephemeral = of(&ephemerals(pod)).into_iter().map(|s| ContainerStatus { ready: false, started: None, ..s });
-    let ephemeral: Vec<ContainerStatus> = ephemeral.collect();
+    let mut ephemeral = of(&ephemerals(pod));
+    // One that is added to a pod that has ended never starts.
+    ephemeral.retain(|s| !matches!(old.phase.as_deref(), Some("Succeeded" | "Failed")) || view.told(&s.name).is_some());
+    for status in &mut ephemeral {
+        // Nobody waits for ephemeral containers: they are neither ready nor started.
+        (status.ready, status.started) = (false, None);
+        status.resources = status.container_id.as_ref().map(|_| ResourceRequirements::default());
+    }
     let host_network = pod.spec.as_ref().and_then(|s| s.host_network).unwrap_or(false);
     let pod_ip = match view.sandbox() {
         Some(_) if host_network => Some(host_ip.to_owned()),
@@ -38,9 +59,7 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
         // The address of a pod that ended stays known.
         None => old.pod_ip.clone().filter(|_| matches!(phase, "Succeeded" | "Failed")),
     };
-    let why = memory.failed.clone().filter(|_| phase == "Failed");
-    let (reason, message) =
-        why.map_or((old.reason.clone(), old.message.clone()), |why| (Some(why.reason), Some(why.message)));
+    let (reason, message) = explain(why.filter(|_| phase == "Failed"));
     let (allocated_resources, resources) = resources::of_pod(&view, phase == "Running");
     PodStatus {
         allocated_resources,
@@ -51,7 +70,7 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
         host_ips: Some(vec![HostIP { ip: host_ip.to_owned() }]),
         pod_ips: pod_ip.clone().map(|ip| vec![PodIP { ip }]),
         pod_ip,
-        start_time: old.start_time.clone().or_else(|| Some(time(memory.began_unix_s.unwrap_or(now_unix_s)))),
+        start_time,
         init_container_statuses: (!inits.is_empty()).then_some(inits),
         container_statuses: Some(mains),
         ephemeral_container_statuses: (!ephemeral.is_empty()).then_some(ephemeral),
@@ -80,7 +99,7 @@ pub fn add_mounts(status: &mut PodStatus, pod: &Pod, is_recursive: bool) {
 
 /// Adds the second addresses of a pod's sandbox and of its node to a [`status`].
 pub fn add_second_family(status: &mut PodStatus, pod: &Pod, of_sandbox: Option<&String>, of_node: Option<&String>) {
-    status.host_ips.get_or_insert_default().extend(of_node.map(|ip| HostIP { ip: ip.clone() }));
+    status.host_ips.iter_mut().for_each(|all| all.extend(of_node.map(|ip| HostIP { ip: ip.clone() })));
     let Some(addresses) = &mut status.pod_ips else { return };
     let told =
         pod.status.as_ref().filter(|told| told.pod_ip == status.pod_ip).and_then(|told| told.pod_ips.as_ref()?.get(1));

@@ -128,6 +128,7 @@ fn a_refusal_is_told() {
     let told = of(&m);
     assert_eq!(told.phase.as_deref(), Some("Failed"));
     assert_eq!((told.reason.as_deref(), told.message.as_deref()), (Some("OutOfcpu"), Some("no room")));
+    assert_eq!((told.conditions, told.container_statuses), (None, None));
 }
 
 #[test]
