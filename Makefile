@@ -639,12 +639,11 @@ LEVEL ?= api
 
 ## Compare Keelstone with Kubernetes on generated programs (root, Go)
 ## Options: LEVEL=api (or controllers, node) SEEDS_PARITY=1..500 PROGRAM=path
-## FLAGS='--shrink 10'
+## FLAGS='--shrink 10' COVER=1
 parity: deps
 	@$(call programs,keelstone keelstone-parity)
-	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance $(if $(filter node,$(LEVEL)),kubelet,kube-apiserver) $(if $(filter controllers,$(LEVEL)),kube-controller-manager))" && \
-		$(BIN)/keelstone-parity --level $(LEVEL) --keelstone $(or $(PROGRAM),$(BIN)/keelstone) \
-		--kube-apiserver "$$programs/kube-apiserver" --etcd $$ETCD_FOLDER/etcd --seeds $(SEEDS_PARITY) --out $(DIR)/parity $(FLAGS)
+	@$(WITH_ETCD) && COVER=$(COVER) $(SCRIPTS)/parity $(BIN)/keelstone-parity $(LEVEL) $(DIR)/parity \
+		--keelstone $(or $(PROGRAM),$(BIN)/keelstone) --etcd $$ETCD_FOLDER/etcd --seeds $(SEEDS_PARITY) $(FLAGS)
 
 ##@ Benchmarks
 

@@ -1,4 +1,4 @@
-//! When two responses are the same to a client.
+//! When two responses are the same to a client. [`crate::intended`] lists what this overlooks.
 
 use std::{collections::BTreeSet, fmt, sync::LazyLock};
 
@@ -6,57 +6,7 @@ use keelstone_machinery::{facts::Facts, meta};
 use regex::{Captures, Regex};
 use serde_json::{Map, Value};
 
-use crate::{generate::pointers, plain::pattern_of, program::Step, script::Answer, webhook};
-
-pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
-const WORDING: &str = "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.";
-const REVIEWS: &str = "Responses to reviews and token requests have no metadata.";
-const ZEROS: &str = "Zero values that Go omits, such as `hostNetwork: false`, are stored as created.";
-const IDLE_WRITES: &str = "A write that changes nothing causes no watch event.";
-const LAST_STEP: &str = "A pod that is deleted without a grace period causes one watch event.";
-const SCALE: &str =
-    "A write to `scale` has a time in `managedFields`, and does not split the entries of other managers.";
-const TRACKING: &str = "A custom object's managers are also tracked if it has an invalid part that is discarded.";
-const DUPLICATES: &str = "An apply does not fail because the stored object has duplicate list items.";
-const PRUNING: &str =
-    "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
-const STATUS_CREATES: &str = "A write to the `status` of a Service that does not exist gets a 404.";
-const FINALIZERS: &str = "A write to `status` cannot add a finalizer that has no domain.";
-const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
-const METRICS: &str = "A write to an autoscaler in `autoscaling/v1` that does not change its spec keeps its metrics.";
-const ATOMIC: &str =
-    "An update that only adds an empty map or list within an atomic field does not take over that field.";
-const INVALID_FIRST: &str = "An apply that is malformed and also conflicts gets a 400, not a 409.";
-const ONE_WARNING: &str = "A duplicate field in a JSON patch gets one warning, not two.";
-const WHOLE_KEYS: &str = "A strategic merge patch finds a list item by a merge key such as `port: 80.0`.";
-pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
-
-/// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
-pub const INTENDED: [&str; 19] = [
-    NO_500,
-    WORDING,
-    REVIEWS,
-    ZEROS,
-    IDLE_WRITES,
-    LAST_STEP,
-    SCALE,
-    TRACKING,
-    DUPLICATES,
-    PRUNING,
-    STATUS_CREATES,
-    FINALIZERS,
-    GENERATION,
-    METRICS,
-    ATOMIC,
-    INVALID_FIRST,
-    ONE_WARNING,
-    WHOLE_KEYS,
-    ORDER,
-];
-
-/// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
-const FOUND_AFTER_CONFLICTS: [&str; 5] =
-    ["cannot unmarshal number", "intstr.IntOrString", "parsing time", "quantities must match", "strict decoding error"];
+use crate::{intended::ADDED_HOSTS, plain::pattern_of, script::Answer};
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
@@ -68,8 +18,8 @@ static SHOWN: LazyLock<Regex> =
 pub struct Difference {
     /// A JSON pointer into `{code, headers, body}`.
     pub at: String,
-    ours: Option<Value>,
-    theirs: Option<Value>,
+    pub(crate) ours: Option<Value>,
+    pub(crate) theirs: Option<Value>,
 }
 
 impl Difference {
@@ -126,98 +76,6 @@ pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
     found
 }
 
-/// The intended difference that explains why the responses to a write differ, if it also makes the stored objects differ.
-/// `before` is the object as kube-apiserver last returned it.
-pub(crate) fn intended(step: &Step, ours: &Answer, theirs: &Answer, before: &Value) -> Option<&'static str> {
-    let content = |object: &Value| {
-        let mut object = value("", object).unwrap_or_default();
-        if is_custom(&object) {
-            webhook::convert(&mut object, "any/v1");
-        }
-        (object["metadata"], object["status"]) = (Value::Null, Value::Null);
-        object
-    };
-    let (mine, other) = (ours.body.first()?, theirs.body.first()?);
-    let is_unchanged = ours.code == 200 && content(mine) == content(before);
-    let is_immutable = |cause: &Value| cause["reason"] == "FieldValueForbidden";
-    let found = differences(ours, theirs);
-    let only_in = |places: &[&str]| found.iter().all(|one| places.iter().any(|place| one.at.starts_with(place)));
-    let [owners, generation] = ["/body/metadata/managedFields", "/body/metadata/generation"];
-    let is_malformed = |message: &str| FOUND_AFTER_CONFLICTS.iter().any(|words| message.contains(words));
-    let is_untracked = is_custom(other) && meta::managed_fields(other) == meta::managed_fields(before);
-    let message = other["message"].as_str().unwrap_or_default();
-    // Only a write to `status` creates a Service without allocating its address.
-    let is_unallocated = meta::kind(other) == "Service"
-        && other["spec"]["type"] != "ExternalName"
-        && other["spec"]["clusterIP"].is_null();
-    let lacks_service = step.title.ends_with(" status") && ours.code == 404 && mine["details"]["kind"] == "services";
-    let has_lost_metrics = other["apiVersion"] == "autoscaling/v1"
-        && !before["spec"]["metrics"][1].is_null()
-        && meta::generation(mine) == meta::generation(before);
-    let is_fractional_key = |pointer: &String| {
-        let is_key = pointer.ends_with("/port") || pointer.ends_with("/containerPort");
-        is_key && step.body.pointer(pointer).is_some_and(Value::is_f64)
-    };
-    let misses_item = step.title == "strategic patch" && pointers(&step.body).iter().any(is_fractional_key);
-    let is_finalizer =
-        |cause: &Value| cause["message"].as_str().is_some_and(|text| text.contains("standard finalizer"));
-    let refuses_finalizer = mine["details"]["causes"].as_array().is_some_and(|causes| causes.iter().all(is_finalizer));
-    match theirs.code {
-        200 if step.title.ends_with(" status") && refuses_finalizer => Some(FINALIZERS),
-        200 | 422 if misses_item && has_port_twice(other) => Some(WHOLE_KEYS),
-        201 if lacks_service && is_unallocated => Some(STATUS_CREATES),
-        400 | 422 | 500 if lacks_service => Some(STATUS_CREATES),
-        500 if message == "no elements in any of the given slices" => Some(ORDER),
-        500 if message.contains("returned invalid metadata") => Some(PRUNING),
-        500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(DUPLICATES),
-        200 | 201 if is_untracked && only_in(&[owners]) => Some(TRACKING),
-        422 if is_unchanged && other["details"]["causes"].as_array()?.iter().all(is_immutable) => Some(ZEROS),
-        200 if is_unchanged && only_in(&[generation]) => Some(GENERATION),
-        200 if has_lost_metrics && only_in(&[generation]) => Some(METRICS),
-        200 if only_in(&[owners, generation]) && takes_unchanged(mine, other, before) => Some(ATOMIC),
-        409 if ours.code == 400 && is_malformed(mine["message"].as_str()?) => Some(INVALID_FIRST),
-        _ => None,
-    }
-}
-
-/// True for an object with two ports of one number, and for a refusal because of duplicate ports.
-fn has_port_twice(answer: &Value) -> bool {
-    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
-    let is_duplicate = |cause: &Value| {
-        cause["reason"] == "FieldValueDuplicate" && cause["field"].as_str().is_some_and(|at| at.contains(".ports["))
-    };
-    let repeats = |pointer: &String| {
-        let ports = answer.pointer(pointer).map(items).unwrap_or_default();
-        let numbers: BTreeSet<_> =
-            ports.iter().map(|one| one["port"].as_u64().or(one["containerPort"].as_u64())).collect();
-        numbers.len() < ports.len()
-    };
-    items(&answer["details"]["causes"]).iter().any(is_duplicate)
-        || pointers(answer).iter().filter(|pointer| pointer.ends_with("/ports")).any(repeats)
-}
-
-/// True if only in `theirs` an update takes an atomic field that has not changed, or takes it from another manager. Go
-/// tells an empty map from none there.
-fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
-    fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
-        let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
-            let is_composite = now.is_array() || now.is_object();
-            return our_fields.is_null() && is_composite && !before.is_null() && value("", now) == value("", before);
-        };
-        fields.iter().any(|(key, below)| {
-            key.strip_prefix("f:").is_some_and(|name| within(&our_fields[key], below, &now[name], &before[name]))
-        })
-    }
-    let lacks = |object: &Value, entry: &Value| {
-        let is_same = |own: &&Value| ["manager", "operation", "subresource"].iter().all(|key| own[key] == entry[key]);
-        let own = meta::managed_fields(object).iter().find(is_same).unwrap_or(&Value::Null);
-        within(&own["fieldsV1"], &entry["fieldsV1"], theirs, before)
-    };
-    let mut updates = meta::managed_fields(theirs).iter().filter(|entry| entry["operation"] == "Update");
-    let mut applies = meta::managed_fields(ours).iter().filter(|entry| entry["operation"] == "Apply");
-    !is_custom(theirs) && (updates.any(|entry| lacks(ours, entry)) || applies.any(|entry| lacks(theirs, entry)))
-}
-
 /// A failure without its messages, unless they are all that it says. It then matches any message.
 pub fn without_wording(mut answer: Answer) -> Answer {
     answer.body.iter_mut().filter(|body| body["status"] == "Failure" && body["code"] != 500).for_each(drop_wording);
@@ -229,6 +87,11 @@ fn drop_wording(status: &mut Value) {
     drop_message(status);
     if let Some(Value::Array(causes)) = status.pointer_mut("/details/causes") {
         causes.iter_mut().for_each(drop_message);
+        // Kubernetes confuses the two.
+        for field in causes.iter_mut().filter_map(|cause| cause.get_mut("field")) {
+            *field =
+                field.as_str().unwrap_or_default().replace("Config.service.namespace", "Config.service.name").into();
+        }
         causes.sort_by_key(Value::to_string);
         causes.dedup();
         // It says why a JSON patch failed, and is nothing but a message.
@@ -245,6 +108,7 @@ fn plain(answer: &Answer) -> Value {
     if headers.iter().any(|header| has(header, "json patch duplicate field")) {
         headers.retain(|header| !has(header, "\"duplicate field"));
     }
+    headers.retain(|header| !has(header, "failed rule: "));
     headers.sort_by_key(Value::to_string);
     plain["headers"] = headers.into();
     plain
@@ -267,7 +131,7 @@ fn is_deleted_pod(event: &Value) -> bool {
     event["type"] == "DELETED" && event["object"]["kind"] == "Pod"
 }
 
-/// kube-apiserver's events without those of [`IDLE_WRITES`] and [`LAST_STEP`] that we lack. All of our own events count.
+/// kube-apiserver's events without those that we lack by intent, for idle writes and a pod's last step. All of our own events count.
 fn without_extra_events(theirs: &[Value], ours: &[Value]) -> Vec<Value> {
     let mut kept = Vec::new();
     for (at, event) in theirs.iter().enumerate() {
@@ -303,8 +167,9 @@ fn text(text: &str) -> String {
 }
 
 /// A value without the zeros that Go does not tell from absent values, and with unordered lists in one order.
-fn value(key: &str, given: &Value) -> Option<Value> {
+pub(crate) fn value(key: &str, given: &Value) -> Option<Value> {
     match given {
+        _ if key == ADDED_HOSTS => None,
         Value::Null | Value::Bool(false) => None,
         Value::Number(number) if number.as_f64() == Some(0.0) => None,
         Value::String(empty) if empty.is_empty() => None,
@@ -338,6 +203,13 @@ fn value(key: &str, given: &Value) -> Option<Value> {
             if map.get("kind").and_then(Value::as_str).is_some_and(is_question) {
                 map.remove("metadata");
             }
+            // Kubernetes shuffles a namespace's finalizers when its deletion adds one.
+            if given["labels"]["kubernetes.io/metadata.name"].is_string() && given["deletionTimestamp"].is_string() {
+                map.get_mut("finalizers")
+                    .and_then(Value::as_array_mut)
+                    .into_iter()
+                    .for_each(|all| all.sort_by_key(Value::to_string));
+            }
             if key == "columnDefinitions" {
                 map.remove("description");
             }
@@ -352,7 +224,7 @@ fn value(key: &str, given: &Value) -> Option<Value> {
 }
 
 /// A custom object, in which zeros and nulls count.
-fn is_custom(object: &Value) -> bool {
+pub(crate) fn is_custom(object: &Value) -> bool {
     let has_identity = !meta::kind(object).is_empty() && !meta::uid(object).is_empty();
     has_identity && Facts::global().by_gvk(&meta::gvk(object)).is_none()
 }

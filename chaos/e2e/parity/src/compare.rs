@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::{
     alike,
     generate::{self, pointers, remove},
+    intended,
     level::{Finding, Level, Verdict},
     program::Program,
     script::Answer,
@@ -89,26 +90,30 @@ impl Level for Pair<'_> {
             let both_fail = theirs.code == 500 && [400, 422, 500].contains(&ours.code);
             if both_fail && has_panicked {
                 // It is not known what kube-apiserver has stored.
-                return Ok(Verdict::Ended(alike::NO_500));
+                return Ok(Verdict::Ended(intended::NO_500));
             }
             let step = &program.steps[codes.len()];
             if has_panicked && step.body.to_string().contains("$setElementOrder/") {
-                return Ok(Verdict::Ended(alike::ORDER));
+                return Ok(Verdict::Ended(intended::ORDER));
             }
             let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code.to_string());
             let existing = ours.body.first().filter(|_| ours.code != 201);
-            let before = existing.and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
+            let name = existing.map(|object| object["details"]["name"].as_str().unwrap_or(meta::name(object)));
+            let before = name.and_then(|name| objects.get(name)).unwrap_or(&Value::Null);
+            let divergence = intended::hidden_divergence(step, &ours, before);
             if let Some(sentence) =
-                (!differences.is_empty()).then(|| alike::intended(step, &ours, &theirs, before)).flatten()
+                (!differences.is_empty()).then(|| intended::explain(step, &ours, &theirs, before)).flatten()
             {
                 return Ok(Verdict::Ended(sentence));
             }
             let object = theirs.body.first().filter(|object| meta::kind(object) == program.kind && !case.is_dry_run());
             objects.extend(object.map(|object| (meta::name(object).to_owned(), object.clone())));
             case.answer = Some(theirs);
-            if differences.is_empty() {
-                continue;
+            match divergence {
+                _ if !differences.is_empty() => {}
+                Some(sentence) => return Ok(Verdict::Ended(sentence)),
+                None => continue,
             }
             let signature = format!("{}, {}: {}", program.kind, case.title, differences[0].summary());
             script.cases.truncate(index + 1);

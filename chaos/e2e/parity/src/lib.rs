@@ -7,6 +7,7 @@ pub mod alike;
 pub mod compare;
 pub mod controllers;
 pub mod generate;
+pub mod intended;
 pub mod level;
 pub mod node;
 mod plain;

@@ -29,8 +29,14 @@ use regex::Regex;
 const OUR_PORTS: [u16; 3] = [6443, 2379, 2380];
 const THEIR_PORTS: [u16; 3] = [7443, 3379, 3380];
 /// With its default rate limit, kube-controller-manager would pause while many programs run, and seem to be at rest.
-const THEIR_CONTROLLER_FLAGS: [&str; 4] =
-    ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000"];
+/// Only with the gate does it exit in a way that writes its coverage.
+const THEIR_CONTROLLER_FLAGS: [&str; 5] = [
+    "--leader-elect=false",
+    "--secure-port=0",
+    "--kube-api-qps=1000",
+    "--kube-api-burst=1000",
+    "--feature-gates=ControllerManagerReleaseLeaderElectionLockOnExit=true",
+];
 /// Programs leave objects behind, so the servers start again after this many.
 const API_PROGRAMS_PER_START_MAX: usize = 2_000;
 const CONTROLLER_PROGRAMS_PER_START_MAX: usize = 250;

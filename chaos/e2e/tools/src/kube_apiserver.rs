@@ -20,6 +20,7 @@ use tokio::{process::Command, time::sleep};
 
 /// How long kube-apiserver may take to become ready.
 const START_TIME_MAX: Duration = Duration::from_secs(120);
+const EXIT_TIME_MAX: Duration = Duration::from_secs(70);
 const READY_POLL: Duration = Duration::from_millis(200);
 /// How many of a log's last lines an error quotes.
 const LOG_LINES_MAX: usize = 20;
@@ -276,8 +277,19 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        stop(&mut self.child);
     }
+}
+
+/// Kills one of Kubernetes' programs. If `GOCOVERDIR` is set, the program first gets time to exit and write its coverage.
+pub fn stop(child: &mut Child) {
+    if std::env::var_os("GOCOVERDIR").is_some() && shell(&["kill", &child.id().to_string()]).is_ok() {
+        let begun = Instant::now();
+        while matches!(child.try_wait(), Ok(None)) && begun.elapsed() < EXIT_TIME_MAX {
+            std::thread::sleep(READY_POLL);
+        }
+    }
+    // It may have exited already.
+    let _ = child.kill();
+    let _ = child.wait();
 }

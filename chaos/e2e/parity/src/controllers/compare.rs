@@ -1,6 +1,6 @@
 //! Runs a program in both clusters, up to the first difference.
 
-use std::io;
+use std::{io, sync::LazyLock};
 
 use async_trait::async_trait;
 use futures::future::try_join;
@@ -12,12 +12,17 @@ use super::{cluster::Cluster, generate, program::Program, recorded::Recorded, re
 use crate::{
     generate::{pointers, remove},
     level::{Finding, Level, Verdict},
+    plain::pattern_of,
     steps::{self, Runs},
 };
 
 /// Controllers race with one another and make random choices, so a difference counts only if this many runs show it.
 const RUNS: usize = 5;
 const LAST_EVENTS: &str = "The last events of a deleted workload race with the garbage collector.";
+/// The places that change when a Job finishes.
+static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(r"^/Job .*/status/(startTime|completionTime|conditions/(Complete|Failed))$|^/events/Job ")
+});
 
 pub struct Clusters {
     ours: Cluster,
@@ -52,7 +57,7 @@ impl Clusters {
         let state = theirs.state();
         try_join(ours.end(), theirs.end()).await?;
         let Some(first) = differences.first() else { return Ok(Verdict::Same(state.events.into_iter().collect())) };
-        if state.has_stuck_job() {
+        if state.has_stuck_job() && differences.iter().all(|difference| JOB_END.is_match(&difference.at)) {
             return Ok(Verdict::Ended(SUSPENDED));
         }
         let is_gone = state.objects(meta::kind(&program.workload)).next().is_none();

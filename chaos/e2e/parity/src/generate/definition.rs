@@ -7,6 +7,7 @@ use super::Kind;
 use crate::webhook::name_in_v2;
 
 const DEPTH_MAX: u32 = 2;
+const LIMIT_CHANCE: f64 = 0.2;
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 /// A schema, and the template of the values that fit it.
@@ -15,8 +16,8 @@ struct Part {
     template: Value,
 }
 
-/// The definition with this number, and its kind.
-pub(super) fn definition(number: u64) -> (Value, Kind) {
+/// The kind of the definition with this number.
+pub(super) fn definition(number: u64) -> Kind {
     let random = &mut StdRng::seed_from_u64(number);
     let group = format!("g{number}.example.com");
     let (mut spec, mut status) = (object(random, 0), object(random, 1));
@@ -26,8 +27,9 @@ pub(super) fn definition(number: u64) -> (Value, Kind) {
     status.template["size"] = json!({"any": [0, 1, 2]});
     let (has_status, has_webhook) = (random.random_bool(0.7), random.random_bool(0.6));
     let (count, stored) = if has_webhook || random.random_bool(0.5) { (2, random.random_range(1..=2)) } else { (1, 1) };
-    let mut kind =
-        Kind { kind: "Thing".into(), plural: "things".into(), is_custom: true, has_status, ..Kind::default() };
+    let has_scale = random.random_bool(0.3);
+    let mut kind = Kind { kind: "Thing".into(), plural: "things".into(), is_custom: true, ..Kind::default() };
+    kind.subresources.extend(has_status.then(|| "status".into()).into_iter().chain(has_scale.then(|| "scale".into())));
     let mut versions = Vec::new();
     for version in 1..=count {
         let name = |name: &str| if has_webhook && version == 2 { name_in_v2(name) } else { name.to_owned() };
@@ -37,10 +39,22 @@ pub(super) fn definition(number: u64) -> (Value, Kind) {
         };
         let mut schema = spec.schema.clone();
         schema["properties"] = renamed(&schema["properties"]);
+        // Each version has other limits, so that a stored object can violate them.
+        restrict(random, &mut schema);
+        let mut subresources = if has_status { json!({"status": {}}) } else { json!({}) };
+        if has_scale {
+            subresources["scale"] =
+                json!({"specReplicasPath": format!(".spec.{}", name("size")), "statusReplicasPath": ".status.size"});
+        }
+        // kube-apiserver needs the versions to differ in both their schemas and their selectable fields, or in neither.
+        schema["description"] = format!("v{version}").into();
+        let mut selectable = vec![json!({"jsonPath": format!(".spec.{}", name("size"))})];
+        selectable.extend((version == 2).then(|| json!({"jsonPath": ".status.size"})));
         versions.push(json!({
             "name": format!("v{version}"), "served": true, "storage": version == stored,
-            "subresources": if has_status { json!({"status": {}}) } else { json!({}) },
-            "selectableFields": [{"jsonPath": format!(".spec.{}", name("size"))}],
+            "subresources": subresources,
+            "additionalPrinterColumns": [{"name": "A", "type": "string", "jsonPath": format!(".spec.{}", name("a"))}],
+            "selectableFields": selectable,
             "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": schema, "status": status.schema}}},
         }));
         let api_version = format!("{group}/v{version}");
@@ -57,7 +71,32 @@ pub(super) fn definition(number: u64) -> (Value, Kind) {
             "conversion": if has_webhook { json!({"strategy": "Webhook", "webhook": webhook}) } else { json!({"strategy": "None"}) },
         },
     });
-    (definition, kind)
+    Kind { needs: vec![("customresourcedefinitions".into(), definition)], ..kind }
+}
+
+/// Gives a few fields of this object, and of the objects within it, a limit that some values of their template violate.
+fn restrict(random: &mut StdRng, schema: &mut Value) {
+    let rule = |rule: &str| json!({"x-kubernetes-validations": [{"rule": rule}]});
+    for field in schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut) {
+        restrict(random, field);
+        let mut limits = match field["type"].as_str().unwrap_or_default() {
+            "string" => vec![json!({"enum": ["x"]}), json!({"pattern": "^x"}), rule("self == 'x'")],
+            "integer" | "number" => vec![json!({"maximum": 1}), json!({"multipleOf": 1}), rule("self <= oldSelf")],
+            "array" => vec![json!({"maxItems": 1}), rule("self.size() >= oldSelf.size()")],
+            "object" if field["properties"].is_object() => {
+                vec![json!({"required": ["a"]}), json!({"maxProperties": 2}), rule("self == oldSelf")]
+            }
+            _ => continue,
+        };
+        // A rule needs the types of all that it sees.
+        limits.retain(|limit| {
+            limit["x-kubernetes-validations"].is_null() || !field.to_string().contains("preserve-unknown")
+        });
+        if field["default"].is_null() && random.random_bool(LIMIT_CHANCE) {
+            let limit = limits.swap_remove(random.random_range(0..limits.len()));
+            limit.as_object().into_iter().flatten().for_each(|(key, value)| field[key] = value.clone());
+        }
+    }
 }
 
 fn object(random: &mut StdRng, depth: u32) -> Part {
@@ -99,6 +138,7 @@ fn any(random: &mut StdRng, depth: u32) -> Part {
             (Part { schema: json!({"type": "array", "items": schema}), template: json!([template, template]) }, false)
         }
         8 => (Part { schema: json!({"x-kubernetes-preserve-unknown-fields": true}), template: untyped() }, false),
+        9 if depth == 1 => (embedded(), false),
         _ => (scalar(random), false),
     };
     if may_be_atomic && random.random_bool(0.2) {
@@ -125,6 +165,15 @@ fn keyed_list(random: &mut StdRng, depth: u32) -> Part {
     Part {
         template: ["p", "q", "r"].map(item).into_iter().collect(),
         schema: json!({"type": "array", "items": schema, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": keys}),
+    }
+}
+
+/// Another object, such as a template.
+fn embedded() -> Part {
+    let metadata = json!({"name": "x", "labels": {"tier": {"any": ["x", "y"]}}, "finalizers": ["example.com/p"]});
+    Part {
+        schema: json!({"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true}),
+        template: json!({"apiVersion!": "v1", "kind!": "ConfigMap", "metadata": metadata, "data": untyped()}),
     }
 }
 

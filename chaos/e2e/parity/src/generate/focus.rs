@@ -28,7 +28,7 @@ impl Focus {
             Choice { limit, favorites }
         };
         let odd_chance = if is_focused { 0.7 } else { 0.3 };
-        Self { request: choice(100, 3), option: choice(20, 2), oddity: choice(10, 2), odd_chance }
+        Self { request: choice(100, 3), option: choice(20, 2), oddity: choice(13, 2), odd_chance }
     }
 }
 

@@ -12,6 +12,11 @@ use crate::program::TWICE;
 /// These say which object is meant, so they always stay as they are.
 const IDENTITY: [&str; 4] = ["/apiVersion", "/kind", "/metadata", "/metadata/name"];
 
+/// Most fields of their type refuse these.
+const INVALID_TEXTS: [&str; 5] =
+    ["Not valid!", "a/b/c", "-1", "../x", "a-name-that-is-one-character-longer-than-a-dns-label-may-ever-be"];
+const INVALID_NUMBERS: [i64; 3] = [-1, 101, 70_000];
+
 /// The JSON pointers of all values within `body` but for its identity, each before those within it.
 pub(crate) fn pointers(body: &Value) -> Vec<String> {
     fn collect(value: &Value, at: &str, out: &mut Vec<String>) {
@@ -57,6 +62,8 @@ pub(super) fn spoil(random: &mut StdRng, oddity: &Choice, body: &mut Value, othe
             let again = other.as_object().into_iter().flatten().find(|(key, _)| map.contains_key(*key));
             map.extend(again.map(|(key, value)| (format!("{key}{TWICE}"), value.clone())));
         }
+        (10.., Value::String(text)) => *text = INVALID_TEXTS.choose(random).copied().unwrap_or_default().into(),
+        (10.., Value::Number(_)) => *value = json!(INVALID_NUMBERS.choose(random)),
         (_, Value::Array(list)) => list.extend(other.as_array().into_iter().flatten().cloned()),
         (_, Value::Number(number)) => *value = json!(number.as_f64()),
         _ => remove(body, &pointer),

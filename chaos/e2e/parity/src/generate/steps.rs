@@ -12,6 +12,7 @@ use serde_json::{json, Value};
 use super::{
     focus::Focus,
     odd::{self, pointers},
+    policy,
     template::{sample, Extent},
     Kind, CATALOG,
 };
@@ -19,11 +20,9 @@ use crate::program::Step;
 
 pub(super) const APPLY: &str = "apply-patch+yaml";
 const MERGE: &str = "merge-patch+json";
-const JSON_PATCH: &str = "json-patch+json";
+pub(super) const JSON_PATCH: &str = "json-patch+json";
 /// The API server has special rules for `kubectl`.
 const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
-/// The time for a policy to reach the caches of admission.
-const POLICY_PAUSE: &str = "300ms";
 
 pub(super) struct Steps<'a> {
     random: StdRng,
@@ -31,10 +30,12 @@ pub(super) struct Steps<'a> {
     kind: &'a Kind,
     /// The version and the object of the current step.
     api_version: &'a str,
-    name: &'static str,
+    name: String,
     /// The last whole body for each object that was probably created. Changing little of it passes validation more often.
-    last: BTreeMap<&'static str, Value>,
-    deleted: BTreeSet<&'static str>,
+    last: BTreeMap<String, Value>,
+    deleted: BTreeSet<String>,
+    /// After a deletion, a first write may meet an older object.
+    has_deleted: bool,
     /// The last number that was written to `scale`; at first the highest one of the templates.
     replicas: u32,
 }
@@ -46,9 +47,10 @@ impl<'a> Steps<'a> {
             focus,
             kind,
             api_version: "",
-            name: "",
+            name: String::new(),
             last: BTreeMap::new(),
             deleted: BTreeSet::new(),
+            has_deleted: false,
             replicas: 2,
         }
     }
@@ -65,6 +67,11 @@ impl<'a> Steps<'a> {
             self.choose_target();
             steps.extend(self.next());
         }
+        // Objects without a namespace would slow down the later programs.
+        for name in self.last.keys().filter(|_| self.kind.is_global).cloned().collect::<Vec<_>>() {
+            self.name = name;
+            steps.extend([self.remove_finalizers(), Step::new("delete", "DELETE", &self.url())]);
+        }
         self.choose_target();
         steps.push(self.watch());
         steps
@@ -72,39 +79,40 @@ impl<'a> Steps<'a> {
 
     fn choose_target(&mut self) {
         self.api_version = self.kind.versions.keys().choose(&mut self.random).map_or("", String::as_str);
-        self.name = if self.random.random_bool(0.9) { "a" } else { "b" };
+        let [usual, other] = self.kind.names();
+        self.name = if self.random.random_bool(0.9) { usual } else { other };
     }
 
     fn next(&mut self) -> Vec<Step> {
         let choice = self.focus.request.make(&mut self.random);
-        if self.kind.is_limited && self.random.random_bool(0.15) {
-            return self.policy();
+        if let Some(kind) = self.kind.policies.choose(&mut self.random).filter(|_| self.random.random_bool(0.15)) {
+            return policy::change(&mut self.random, kind);
         }
-        if !self.last.contains_key(self.name) {
+        if !self.last.contains_key(&self.name) {
             return self.first_write();
         }
-        if self.deleted.contains(self.name) && choice < 40 {
-            self.deleted.remove(self.name);
-            self.last.remove(self.name);
-            return vec![self.write(
-                "remove finalizers",
-                "PATCH",
-                "",
-                MERGE,
-                json!({"metadata": {"finalizers": null}}),
-            )];
+        if self.deleted.contains(&self.name) && choice < 40 {
+            self.deleted.remove(&self.name);
+            self.last.remove(&self.name);
+            return vec![self.remove_finalizers()];
         }
-        vec![match choice {
-            0..=11 => self.merge_patch(""),
-            12..=21 if !self.kind.is_custom => self.strategic_patch(),
-            22..=29 => self.json_patch(),
-            30..=37 => return self.update(),
-            38..=42 if self.kind.has_status => self.merge_patch("status"),
-            43..=49 if self.kind.has_status => self.apply("status", Extent::Part),
-            50..=54 if self.kind.has_scale => self.scale(),
-            55..=59 => self.delete(),
-            60..=61 => self.write("reset managers", "PATCH", "", MERGE, json!({"metadata": {"managedFields": [{}]}})),
-            62..=75 => self.apply("", Extent::Whole),
+        let subresource = self.kind.subresources.choose(&mut self.random).map_or("", String::as_str);
+        let action = self.kind.actions.iter().choose(&mut self.random);
+        vec![match (choice, action) {
+            (0..=9, _) => self.merge_patch(""),
+            (10..=17, _) if !self.kind.is_custom => self.strategic_patch(""),
+            (18..=24, _) => self.json_patch(),
+            (25..=32, _) => return self.update(""),
+            (33..=54, _) if subresource == "scale" => self.scale(),
+            (33..=37, _) => self.merge_patch(subresource),
+            (38..=40, _) if !self.kind.is_custom => self.strategic_patch(subresource),
+            (41..=45, _) => return self.update(subresource),
+            (46..=54, _) => self.apply(subresource, Extent::Part),
+            (55..=60, _) => self.delete(),
+            (61, _) => self.write("reset managers", "PATCH", "", MERGE, json!({"metadata": {"managedFields": [{}]}})),
+            (62..=64, _) => self.read(),
+            (65..=74, Some((name, template))) => self.act(name, template),
+            (65..=79, _) => self.apply("", Extent::Whole),
             _ => self.apply("", Extent::Part),
         }]
     }
@@ -124,23 +132,27 @@ impl<'a> Steps<'a> {
     fn plain(&mut self, extent: Extent) -> Value {
         let mut object = sample(&mut self.random, &self.kind.versions[self.api_version], extent);
         object["metadata"] = sample(&mut self.random, &CATALOG.metadata, extent);
-        object["metadata"]["name"] = self.name.into();
+        object["metadata"]["name"] = self.name.as_str().into();
         (object["apiVersion"], object["kind"]) = (self.api_version.into(), self.kind.kind.as_str().into());
         object
     }
 
     fn body(&mut self, subresource: &str, extent: Extent) -> Value {
         let mut object = self.plain(extent);
-        let last = self.last.get(self.name).filter(|last| last["apiVersion"] == self.api_version);
+        let last = self.last.get(&self.name).filter(|last| last["apiVersion"] == self.api_version);
         if let Some(spec) = last.and_then(|last| last.get("spec")).filter(|_| self.random.random_bool(0.3)) {
             object["spec"] = spec.clone();
         }
-        if subresource == "status" {
-            let template = &self.kind.versions[self.api_version]["status"];
+        if let Some(template) = self.kind.bodies.get(subresource) {
+            let change = sample(&mut self.random, template, Extent::Whole);
+            object["spec"] = change["spec"].clone();
+        } else if let Some(template) =
+            self.kind.versions[self.api_version].get("status").filter(|_| !subresource.is_empty())
+        {
             object["status"] = sample(&mut self.random, template, Extent::Whole);
         }
-        if extent == Extent::Whole {
-            self.last.insert(self.name, object.clone());
+        if extent == Extent::Whole && subresource.is_empty() {
+            self.last.insert(self.name.clone(), object.clone());
         }
         if self.random.random_bool(self.focus.odd_chance) {
             let other = self.plain(Extent::Whole);
@@ -151,10 +163,11 @@ impl<'a> Steps<'a> {
 
     /// A write by any manager, with any options.
     fn write(&mut self, title: &str, method: &str, subresource: &str, content_type: &str, body: Value) -> Step {
-        let (mut title, mut url) = (title.to_owned(), if method == "POST" { self.collection() } else { self.url() });
-        if !subresource.is_empty() {
-            (title, url) = (format!("{title} {subresource}"), format!("{url}/{subresource}"));
-        }
+        let (title, url) = match (subresource, method) {
+            ("", "POST") => (title.to_owned(), self.collection()),
+            ("", _) => (title.to_owned(), self.url()),
+            _ => (format!("{title} {subresource}"), format!("{}/{subresource}", self.url())),
+        };
         let manager = self.pick(&MANAGERS);
         let force = if content_type == APPLY && self.random.random_bool(0.6) { "&force=true" } else { "" };
         let option = match self.focus.option.make(&mut self.random) {
@@ -179,14 +192,18 @@ impl<'a> Steps<'a> {
         let age = json!([{"op": "add", "path": "/metadata/managedFields/0/time", "value": "2001-01-01T00:00:00Z"}]);
         let second = match self.random.random_range(0..4) {
             // Otherwise, after a first write that fails, the rest would only meet 404s.
-            _ if first.body != self.last[self.name] || first.line.contains("dryRun") => {
-                let body = self.last[self.name].clone();
+            _ if first.body != self.last[&self.name] || first.line.contains("dryRun") => {
+                let body = self.last[&self.name].clone();
                 Some(self.write("create", "POST", "", "json", body))
             }
-            0 if self.deleted.is_empty() => Some(self.write("age", "PATCH", "", JSON_PATCH, age)),
+            0 if !self.has_deleted => Some(self.write("age", "PATCH", "", JSON_PATCH, age)),
             _ => None,
         };
-        std::iter::once(first).chain(second).collect()
+        let ready = self.kind.ready.as_ref().filter(|_| self.random.random_bool(0.5)).map(|template| {
+            let status = sample(&mut self.random, template, Extent::Whole);
+            self.write("merge patch", "PATCH", "status", MERGE, json!({"status": status}))
+        });
+        std::iter::once(first).chain(second).chain(ready).collect()
     }
 
     /// What `kubectl apply` creates without `--server-side`.
@@ -194,7 +211,7 @@ impl<'a> Steps<'a> {
         let mut object = self.plain(Extent::Whole);
         let applied = object.to_string();
         object["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"] = applied.into();
-        self.last.insert(self.name, object.clone());
+        self.last.insert(self.name.clone(), object.clone());
         let url = format!("{}?fieldManager=kubectl-client-side-apply", self.collection());
         Step::new("client-side apply", "POST", &url).body("json", object)
     }
@@ -204,11 +221,11 @@ impl<'a> Steps<'a> {
         self.write("apply", "PATCH", subresource, APPLY, body)
     }
 
-    fn update(&mut self) -> Vec<Step> {
+    fn update(&mut self, subresource: &str) -> Vec<Step> {
         let read = Step::new("get", "GET", &self.url()).header("Save", "version /metadata/resourceVersion");
-        let mut body = self.body("", Extent::Whole);
-        body["metadata"]["resourceVersion"] = "${version}".into();
-        vec![read, self.write("update", "PUT", "", "json", body)]
+        let mut body = self.body(subresource, Extent::Whole);
+        body["metadata"]["resourceVersion"] = self.pick(&["${version}", "${version}", "${version}", "", "1"]).into();
+        vec![read, self.write("update", "PUT", subresource, "json", body)]
     }
 
     fn merge_patch(&mut self, subresource: &str) -> Step {
@@ -216,22 +233,25 @@ impl<'a> Steps<'a> {
         self.write("merge patch", "PATCH", subresource, MERGE, body)
     }
 
-    fn strategic_patch(&mut self) -> Step {
-        let mut body = self.body("", Extent::Part);
+    fn strategic_patch(&mut self, subresource: &str) -> Step {
+        let mut body = self.body(subresource, Extent::Part);
         if self.random.random_bool(0.5) {
             odd::direct(&mut self.random, &mut body);
         }
-        self.write("strategic patch", "PATCH", "", "strategic-merge-patch+json", body)
+        self.write("strategic patch", "PATCH", subresource, "strategic-merge-patch+json", body)
     }
 
     fn json_patch(&mut self) -> Step {
-        let (known, values) = (self.last[self.name].clone(), self.body("", Extent::Part));
+        let (known, values) = (self.last[&self.name].clone(), self.body("", Extent::Part));
         let mut paths = pointers(&known);
         paths.extend(pointers(&values).into_iter().take(3));
         let operation = |steps: &mut Self| {
             let path = paths.choose(&mut steps.random)?;
             let value = values.pointer(path).or(known.pointer(path))?;
-            Some(match steps.pick(&["add", "add", "replace", "replace", "remove", "remove", "test"]) {
+            Some(match steps.pick(&["add", "add", "replace", "replace", "remove", "remove", "test", "move", "copy"]) {
+                operation @ ("move" | "copy") => {
+                    json!({"op": operation, "from": paths.choose(&mut steps.random)?, "path": path})
+                }
                 "remove" => json!({"op": "remove", "path": path}),
                 operation => json!({"op": operation, "path": path, "value": value}),
             })
@@ -249,43 +269,60 @@ impl<'a> Steps<'a> {
         Step { title: "scale".into(), ..self.write("", method, "scale", content_type, body) }
     }
 
+    /// A POST to a subresource.
+    fn act(&mut self, subresource: &str, template: &Value) -> Step {
+        let [mut body, other] = [(); 2].map(|()| sample(&mut self.random, template, Extent::Whole));
+        body["metadata"]["name"] = self.name.as_str().into();
+        if self.random.random_bool(self.focus.odd_chance) {
+            odd::spoil(&mut self.random, &self.focus.oddity, &mut body, &other);
+        }
+        Step { title: subresource.into(), ..self.write("", "POST", subresource, "json", body) }
+    }
+
+    fn remove_finalizers(&mut self) -> Step {
+        self.write("remove finalizers", "PATCH", "", MERGE, json!({"metadata": {"finalizers": null}}))
+    }
+
     fn delete(&mut self) -> Step {
-        self.deleted.insert(self.name);
-        let options = ["", "", "?propagationPolicy=Foreground", "?propagationPolicy=Orphan", "?gracePeriodSeconds=0"];
-        let option = self.pick(&options);
-        Step::new("delete", "DELETE", &format!("{}{option}", self.url()))
+        self.deleted.insert(self.name.clone());
+        self.has_deleted = true;
+        let options = json!({"any": [
+            {},
+            {"propagationPolicy": {"any": ["Foreground", "Orphan", "Background"]}, "gracePeriodSeconds": {"any": [0, 0, 5]}},
+            {"any": [{"orphanDependents!": {"any": [true, false]}}, {"dryRun!": ["All"]}, {"preconditions!": {"uid!": "x"}}]},
+        ]});
+        let options = sample(&mut self.random, &options, Extent::Whole);
+        match self.random.random_range(0..8) {
+            0 => Step::new("delete all", "DELETE", &format!("{}?{}", self.collection(), self.selector())),
+            _ => Step::new("delete", "DELETE", &self.url()),
+        }
+        .body("json", options)
     }
 
-    /// A quota or a LimitRange comes, changes or goes.
-    fn policy(&mut self) -> Vec<Step> {
-        let policy = &CATALOG.policies[self.random.random_range(0..CATALOG.policies.len())];
-        let (title, url) = (format!("the {}", policy.kind), format!("{}/policy", policy.collection("v1")));
-        if self.random.random_bool(0.2) {
-            return vec![Step::new(&title, "DELETE", &url).header("Pause", POLICY_PAUSE)];
+    fn read(&mut self) -> Step {
+        let form = |kind| format!("application/json;as={kind};g=meta.k8s.io;v=v1");
+        let list = format!("{}?{}", self.collection(), self.selector());
+        match self.random.random_range(0..4) {
+            0 => Step::new("table", "GET", &format!("{list}&includeObject=None")).header("Accept", &form("Table")),
+            1 => Step::new("metadata", "GET", &self.url()).header("Accept", &form("PartialObjectMetadata")),
+            _ => Step::new("list", "GET", &list),
         }
-        let mut object = sample(&mut self.random, &policy.versions["v1"], Extent::Whole);
-        (object["apiVersion"], object["kind"]) = ("v1".into(), policy.kind.as_str().into());
-        object["metadata"]["name"] = "policy".into();
-        let hard = object["spec"]["hard"].clone();
-        let mut steps = vec![Step::new(&title, "PATCH", &format!("{url}?fieldManager=policy")).body(APPLY, object)];
-        // The part of the quota controller, which does not run here.
-        if let Some(names) = hard.as_object() {
-            let used = Value::Object(names.keys().map(|name| (name.clone(), "0".into())).collect());
-            let patch = json!([{"op": "add", "path": "/status", "value": {"hard": hard, "used": used}}]);
-            let url = format!("{url}/status?fieldManager=controller");
-            steps.push(Step::new("the quota's status", "PATCH", &url).body(JSON_PATCH, patch));
-        }
-        steps.into_iter().map(|step| step.header("Pause", POLICY_PAUSE)).collect()
     }
 
-    /// All events of the program: of all objects, of those with a label, or of those with a field.
+    /// All events of the program.
     fn watch(&mut self) -> Step {
-        let selector = match (self.random.random_range(0..4), self.kind.selectors.get(self.api_version)) {
-            (0, _) => "&labelSelector=tier=x".to_owned(),
-            (1..=2, Some(selector)) => format!("&fieldSelector={selector}"),
-            _ => String::new(),
-        };
-        let query = format!("watch=true&resourceVersion=${{start}}&timeoutSeconds=1{selector}");
+        let query = format!("watch=true&resourceVersion=${{start}}&timeoutSeconds=1&{}", self.selector());
         Step::new("watch", "GET", &format!("{}?{query}", self.collection()))
+    }
+
+    /// The query for all of the program's objects, for those with a label, or for those with a field.
+    fn selector(&mut self) -> String {
+        let own =
+            if self.kind.is_global { format!("fieldSelector=metadata.name={}", self.name) } else { String::new() };
+        match (self.random.random_range(0..4), self.kind.selectors.get(self.api_version)) {
+            (0, _) => format!("labelSelector=tier=x&{own}"),
+            (1..=2, Some(selector)) => format!("fieldSelector={selector}"),
+            _ => own,
+        }
     }
 }

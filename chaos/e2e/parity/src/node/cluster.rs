@@ -11,6 +11,7 @@ use std::{
 
 use keelstone_chaos_bed::{interrupt::ends_with_us, shell, Failure, Outcome};
 use keelstone_client::{Client, DeleteOptions, DynamicApi, TcpOptions};
+use keelstone_e2e::kube_apiserver::stop;
 use keelstone_env::{ClientTls, Env};
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::{json, Value};
@@ -74,6 +75,11 @@ impl Cluster {
         api(&self.client, resource)
     }
 
+    /// Both nodes see this directory. If it cannot be created, both report that it is missing.
+    pub fn create_directory(path: &str) {
+        let _ = fs::create_dir_all(path);
+    }
+
     /// The file in which containerd keeps the ID of a container's first process.
     pub fn pid_file(&self, node: &str, container_id: &str) -> PathBuf {
         let id = container_id.trim_start_matches("containerd://");
@@ -90,11 +96,7 @@ impl Processes {
 /// Processes and mounts end with the namespaces, but only `down` removes the cgroups.
 impl Drop for Processes {
     fn drop(&mut self) {
-        if let Some(kubelet) = &mut self.kubelet {
-            // It may have exited already.
-            let _ = kubelet.kill();
-            let _ = kubelet.wait();
-        }
+        self.kubelet.iter_mut().for_each(stop);
         if let Err(failure) = self.keelstone("down", &[]) {
             eprintln!("{}", failure.text());
         }

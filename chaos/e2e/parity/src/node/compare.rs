@@ -13,7 +13,7 @@ use super::{
     generate,
     program::{items, Program, Step, CONTAINERS},
     run::Run,
-    state::State,
+    state::{State, REJECTED},
 };
 use crate::{
     alike::Difference,
@@ -102,23 +102,27 @@ impl Level for Nodes {
             Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
             runs => runs.map_err(steps::failure)?.into(),
         };
-        let (mut taken, mut excuse) = (0, None);
-        let ([_, theirs], differences) = loop {
+        let (mut taken, mut last) = (0, None);
+        let ([ours, theirs], differences) = loop {
             let (states, differences) = self.rest(&runs).await?;
-            let Some(step) = program.steps.get(taken).filter(|_| differences.is_empty()) else {
+            let Some(step) = program.steps.get(taken).filter(|_| differences.is_empty() && !states[1].is_rejected())
+            else {
                 break (states, differences);
             };
             let [ours, theirs] = &mut runs;
             try_join(ours.take(step, &states[0]), theirs.take(step, &states[1])).await?;
             taken += 1;
-            excuse = excuse_for(step, &states[0]);
+            last = Some((step, states));
         };
         try_join(runs[0].end(), runs[1].end()).await.map_err(steps::failure)?;
         let Some(first) = differences.first() else {
+            if theirs.is_rejected() {
+                return Ok(Verdict::Ended(REJECTED));
+            }
             let reasons = theirs.events.iter().filter_map(|event| event.split(' ').nth(1));
             return Ok(Verdict::Same(reasons.chain(theirs.pod["status"]["phase"].as_str()).map(Into::into).collect()));
         };
-        if let Some(sentence) = excuse {
+        if let Some(sentence) = last.and_then(|(step, [before, _])| excuse_for(step, &before, &ours, &theirs)) {
             return Ok(Verdict::Ended(sentence));
         }
         let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
@@ -132,10 +136,10 @@ impl Level for Nodes {
     }
 }
 
-/// The intended difference that this step can cause from this state.
-fn excuse_for(step: &Step, state: &State) -> Option<&'static str> {
+/// The intended difference that explains why this step has led to different states.
+fn excuse_for(step: &Step, before: &State, ours: &State, theirs: &State) -> Option<&'static str> {
     let Step::FailProbes(pick) = step else { return None };
-    state.excuse_for_stop(picked(state.running(), *pick)?.1["name"].as_str()?)
+    before.excuse_for_stop(picked(before.running(), *pick)?.1["name"].as_str()?, ours, theirs)
 }
 
 /// The pointers to the optional parts of a spec, the larger ones first.

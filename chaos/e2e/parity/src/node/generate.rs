@@ -16,6 +16,8 @@ const STEPS: RangeInclusive<usize> = 2..=4;
 pub(super) struct Catalog {
     /// What each namespace has, by resource.
     pub objects: Vec<(String, Value)>,
+    /// A PersistentVolume and its claim, for the pods that use it.
+    pub storage: [Value; 2],
     spec: Value,
     step: Value,
     /// It may follow the other steps.

@@ -6,6 +6,17 @@ objects:
   - [configmaps, {metadata: {name: settings}, data: {a: one, b: "two\n", empty: ""}}]
   - [secrets, {metadata: {name: secret}, stringData: {c: three, d: four}}]
 
+storage:
+  - metadata: {name: "@namespace@"}
+    spec:
+      accessModes: [ReadWriteOnce]
+      capacity: {storage: 1Mi}
+      local: {path: /var/lib/local/@namespace@}
+      nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}
+      claimRef: {namespace: "@namespace@", name: claim}
+  - metadata: {name: claim}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}, storageClassName: "", volumeName: "@namespace@"}
+
 parts:
   - &pick {any: [0, 1, 2]}
   - &mode {any: [0o400, 0o440, 0o755]}
@@ -35,7 +46,10 @@ parts:
       runAsUser: 2000
       readOnlyRootFilesystem: true
       allowPrivilegeEscalation: false
-      capabilities: {drop!: [ALL, NET_RAW]}
+      capabilities: {drop!: [ALL, NET_RAW], add: [NET_ADMIN]}
+      seccompProfile: {type!: {any: [RuntimeDefault, Unconfined]}}
+    workingDir: /dev
+    terminationMessagePolicy: FallbackToLogsOnError
     envFrom: [{configMapRef!: {name!: settings}, prefix: P_}, {secretRef!: {name!: absent, optional!: true}}]
     env:
       - {name!: TEXT, value!: "$(P_a) $$(a) $(UNKNOWN)"}
@@ -53,10 +67,16 @@ parts:
       - {name!: downward, mountPath!: /v/downward}
       - {name!: projected, mountPath!: /v/projected}
       - {name!: host, mountPath!: /v/host, readOnly: true}
+      - {name!: host, mountPath!: /v/host-all, readOnly!: true, recursiveReadOnly!: IfPossible}
       - {name!: optional, mountPath!: /v/optional}
+      - {name!: claim, mountPath!: /v/claim, readOnly: true, subPath: part}
 
   - &hooks
-    lifecycle: {any: [{postStart!: &hook {exec!: {command!: {all: [/bin/busybox, "true"]}}}}, {preStop!: *hook}]}
+    lifecycle:
+      any:
+        - {postStart!: &hook {any: [{exec!: {command!: {all: [/bin/busybox, "true"]}}}, {sleep!: {seconds!: 1}}]}}
+        - {preStop!: *hook}
+        - {preStop!: {any: [&failing {exec!: {command!: {all: [/bin/busybox, "false"]}}}, {httpGet!: {port!: 8002, path!: /a}}]}}
   - &probe {periodSeconds!: 1, timeoutSeconds!: 5, failureThreshold!: 2}
 
 spec:
@@ -64,13 +84,23 @@ spec:
   terminationGracePeriodSeconds!: 5
   restartPolicy!: {any: [Always, OnFailure, Never]}
   hostname: host
+  dnsPolicy: {any: [Default, ClusterFirstWithHostNet]}
+  shareProcessNamespace: {any: [false, true]}
+  enableServiceLinks: false
+  imagePullSecrets: [{name!: absent}]
+  nodeSelector: {kubernetes.io/os!: {any: [linux, linux, linux, linux, linux, linux, linux, linux, linux, other]}}
+  readinessGates: [{conditionType!: example.com/gate}]
   subdomain: sub
   hostAliases: [{ip!: 192.0.2.1, hostnames!: [one, two]}]
   dnsConfig: {searches: [example.test], options: [{name!: ndots, value!: "2"}, {name!: edns0}]}
   # With containerd 1.6, a kubelet cannot create a sandbox that has a group but no user.
   securityContext:
     any:
-      - &groups {fsGroup: 4000, supplementalGroups: [5000]}
+      - &groups
+        fsGroup: 4000
+        fsGroupChangePolicy: OnRootMismatch
+        supplementalGroups: [5000]
+        sysctls: [{name!: net.ipv4.ip_unprivileged_port_start, value!: "80"}]
       - {<<: *groups, runAsUser!: 1000, runAsGroup: 3000}
   resources:
     any:
@@ -94,9 +124,24 @@ spec:
       args!: {all: [a, "8002"]}
       startupProbe: {<<: *probe, tcpSocket!: {port!: 8002}, failureThreshold!: 30}
       readinessProbe: {<<: *probe, httpGet!: &a {path!: /a, port!: 8002}}
-      livenessProbe: {<<: *probe, httpGet!: *a, initialDelaySeconds!: 2}
+      livenessProbe: {<<: *probe, httpGet!: *a, initialDelaySeconds!: 2, terminationGracePeriodSeconds: 3}
     - any:
-        - {<<: *container, name!: b, args!: &b {all: [b, "8003"]}, restartPolicy: {any: [Always, OnFailure, Never]}}
+        - &second
+          <<: *container
+          name!: b
+          args!: &b {all: [b, "8003"]}
+          restartPolicy: {any: [Always, OnFailure, Never]}
+          readinessProbe: {<<: *probe, exec!: {command!: {all: [/bin/busybox, test, -e, /dev/shm/b]}}}
+        # These cannot start, or need more of the node.
+        - any:
+            - {<<: *second, image!: keelstone.local/absent:1, volumeMounts!: {all: []}}
+            - {<<: *second, securityContext!: {runAsNonRoot!: true, runAsUser: {any: [0, 2000]}}}
+            - {<<: *second, env!: [{name!: KEY, valueFrom!: {configMapKeyRef!: {name!: settings, key!: late, optional: true}}}]}
+            - {<<: *second, restartPolicy!: Never, command!: {all: [/absent]}}
+            - {<<: *second, restartPolicy!: Never, lifecycle!: {postStart!: *failing}}
+            - <<: *second
+              env!: [{name!: PART, value!: x}]
+              volumeMounts!: [{name!: empty, mountPath!: /v/empty-part, subPathExpr!: {any: [$(PART)/y, $(UNKNOWN)]}}]
         - <<: *container
           name!: b
           args!: *b
@@ -127,6 +172,8 @@ spec:
           - {configMap!: {name!: settings}}
           - {secret!: {name!: secret, items: [{key!: c, path!: in/c}]}}
           - {serviceAccountToken!: {path!: token}}
+          - {downwardAPI!: {items!: [{path!: memory, resourceFieldRef!: {containerName!: a, resource!: requests.memory}}]}}
+    - {name!: claim, persistentVolumeClaim!: {claimName!: claim, readOnly: true}}
     - name!: host
       hostPath!: {path!: "/var/lib/@namespace@", type!: {any: [DirectoryOrCreate, DirectoryOrCreate, FileOrCreate, Directory]}}
     - any:
@@ -142,5 +189,22 @@ step:
     - {failProbes!: *pick}
     - {image!: {pick!: *pick, image!: *other-image}}
     - {resize!: {pick!: *pick, resource!: {any: [cpu, memory]}}}
+    - any:
+        - {edit!: {resource!: configmaps, name!: settings, patch!: {data!: {a: new, late!: x, empty: null}}}}
+        - {edit!: {resource!: secrets, name!: secret, patch!: {stringData!: {c!: new, absent: x}}}}
+        - {patch!: {metadata!: {labels!: {a!: new, b: null}}}}
+    - patchPart!:
+        any:
+          - {subresource!: status, patch!: {status!: {conditions!: [{type!: example.com/gate, status!: {any: ["True", "False"]}}]}}}
+          - subresource!: ephemeralcontainers
+            patch!:
+              spec!:
+                ephemeralContainers!:
+                  - name!: debug
+                    image!: *image
+                    imagePullPolicy!: Never
+                    command!: {all: [/bin/busybox, sh, -c, *script, debug, "8004"]}
+                    targetContainerName: a
+          - {subresource!: resize, patch!: {spec!: {resources!: {limits!: {any: [{cpu!: 300m}, {memory!: {any: [224Mi, 320Mi]}}]}}}}}
 
 last: {any: [delete, delete, {patch!: {spec!: {activeDeadlineSeconds!: 1}}}]}

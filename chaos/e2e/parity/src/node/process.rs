@@ -51,6 +51,7 @@ impl Process {
         Ok(json!({
             "identity": identity,
             "oomScoreAdj": self.read("oom_score_adj")?.trim(),
+            "directory": fs::read_link(self.path("cwd"))?,
             "environment": pairs(&self.read("environ")?, '\0', '='),
             "cgroups": cgroups(&self.read("cgroup")?),
             "mounts": mounts(&self.read("mounts")?),

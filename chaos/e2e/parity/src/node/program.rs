@@ -27,13 +27,20 @@ pub(super) enum Step {
     Resize { pick: usize, resource: String },
     /// A merge patch of the pod.
     Patch(Value),
+    /// A strategic merge patch of a subresource of the pod.
+    PatchPart { subresource: String, patch: Value },
+    /// A merge patch of another object.
+    Edit { resource: String, name: String, patch: Value },
     /// Deletes the pod. A finalizer keeps its last status.
     Delete,
 }
 
 /// The fields of a spec that have containers, each with the field of their statuses.
-pub(super) const CONTAINERS: [(&str, &str); 2] =
-    [("initContainers", "initContainerStatuses"), ("containers", "containerStatuses")];
+pub(super) const CONTAINERS: [(&str, &str); 3] = [
+    ("initContainers", "initContainerStatuses"),
+    ("containers", "containerStatuses"),
+    ("ephemeralContainers", "ephemeralContainerStatuses"),
+];
 
 pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()

@@ -1,11 +1,12 @@
 //! One program on its way through one node.
 
-use std::{collections::BTreeSet, io};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use keelstone_client::{
     constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
 };
 use serde_json::{json, Value};
+use tokio::time::sleep;
 
 use super::{
     cluster::Cluster,
@@ -20,6 +21,10 @@ use crate::{
 };
 
 const POD: &str = "p";
+/// The agent has read a ConfigMap or Secret again after this time.
+const CACHE_TIME: Duration = Duration::from_secs(11);
+const BINDING_POLLS_MAX: usize = 100;
+const BINDING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Run<'a> {
     cluster: &'a Cluster,
@@ -45,9 +50,32 @@ impl<'a> Run<'a> {
         let metadata = json!({"name": POD, "labels": {"a": "1", "b": "2"}, "finalizers": ["keelstone.io/parity"]});
         let mut pod = json!({"metadata": metadata, "spec": program.spec});
         pod["spec"]["nodeName"] = node.into();
-        let pod: Value = serde_json::from_str(&pod.to_string().replace(NAMESPACE, &run.namespace)).unwrap_or(pod);
-        run.api("pods").create(&pod.into()).await?;
+        if items(&program.spec["volumes"]).any(|volume| volume["persistentVolumeClaim"].is_object()) {
+            run.bind_claim().await?;
+        }
+        run.api("pods").create(&run.named(&pod).into()).await?;
         Ok(run)
+    }
+
+    /// A pod that came before the binding would report that it waits, depending on timing.
+    async fn bind_claim(&self) -> ClientResult<()> {
+        let [volume, claim] = CATALOG.storage.each_ref().map(|object| self.named(object));
+        Cluster::create_directory(text(&volume["spec"]["local"]["path"]));
+        self.cluster.api("persistentvolumes").create(&volume.into()).await?;
+        let claims = self.api("persistentvolumeclaims");
+        let mut claim = claims.create(&claim.into()).await?;
+        for _ in 0..BINDING_POLLS_MAX {
+            if claim.0["status"]["phase"] == "Bound" {
+                break;
+            }
+            sleep(BINDING_POLL_INTERVAL).await;
+            claim = claims.get(text(&claim.0["metadata"]["name"])).await?;
+        }
+        Ok(())
+    }
+
+    fn named(&self, object: &Value) -> Value {
+        serde_json::from_str(&object.to_string().replace(NAMESPACE, &self.namespace)).unwrap_or_default()
     }
 
     /// Deletes the pod with its namespace.
@@ -61,11 +89,12 @@ impl<'a> Run<'a> {
         let pod = json!(self.api("pods").get(POD).await?);
         let events = self.api("events").list(&ListOptions::default()).await?.items;
         let events: Vec<Value> = events.iter().map(|event| json!(event)).collect();
-        let normal = events.iter().filter(|event| event["type"] == "Normal");
-        let drops_events =
-            normal.map(|event| event["count"].as_u64().unwrap_or(1)).sum::<u64>() >= EVENT_BURST_MAX.into();
+        let count = |of: &str| -> u64 {
+            events.iter().filter(|event| event["type"] == of).map(|event| event["count"].as_u64().unwrap_or(1)).sum()
+        };
+        let dropped = ["Normal", "Warning"].into_iter().filter(|of| count(of) >= EVENT_BURST_MAX.into()).collect();
         let events = events.iter().filter_map(|event| self.steady(event)).collect();
-        let mut state = State { pod, events, drops_events, views: Default::default(), refusal: self.refusal };
+        let mut state = State { pod, events, dropped, views: Default::default(), refusal: self.refusal };
         let view = |(_, status): (&str, &Value)| {
             let view = self.process(status).and_then(|process| process.view());
             (text(&status["name"]).to_owned(), view.unwrap_or_else(|error| error.kind().to_string().into()))
@@ -107,6 +136,20 @@ impl<'a> Run<'a> {
                 pods.patch_subresource::<Value>(POD, "resize", &patch, &options).await.map(drop)
             }
             Step::Patch(patch) => pods.patch(POD, &Patch::Merge(patch.clone()), &options).await.map(drop),
+            // A kubelet applies only a part of such a resize.
+            Step::PatchPart { subresource, .. } if subresource == "resize" && !state.is_initialized() => Ok(()),
+            Step::PatchPart { subresource, patch } => {
+                let patch = Patch::Strategic(patch.clone());
+                pods.patch_subresource::<Value>(POD, subresource, &patch, &options).await.map(drop)
+            }
+            Step::Edit { resource, name, patch } => {
+                let edited = self.api(resource).patch(name, &Patch::Merge(patch.clone()), &options).await;
+                sleep(CACHE_TIME).await;
+                // A new annotation makes both nodes update the pod's files now, and not within a minute.
+                let version = &edited.map_err(failure)?.0["metadata"]["resourceVersion"];
+                let touch = Patch::Merge(json!({"metadata": {"annotations": {"edited": version}}}));
+                pods.patch(POD, &touch, &options).await.map(drop)
+            }
             Step::Delete => pods.delete(POD, &DeleteOptions::default()).await.map(drop),
         };
         self.refusal = refusal(sent, false).map_err(failure)?;

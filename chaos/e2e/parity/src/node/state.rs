@@ -19,12 +19,34 @@ const NO_LIMIT: &str =
 const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated amounts in `status.resources`.";
 const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has from its pod's limit.";
 const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
-pub(super) const LAST_PROBED: &str =
+const PULL: &str = "A container's image is pulled after its environment and its mounts are prepared.";
+const WORDS: &str =
+    "The errors about a `subPath`, `runAsNonRoot` and an ephemeral container's target have other words.";
+const NEVER_RAN: &str =
+    "In a deleted pod whose last init container is a sidecar, containers that never ran stay waiting.";
+pub(super) const REJECTED: &str = "A rejected pod's status stays as it is.";
+const LAST_PROBED: &str =
     "A restart rule keeps the sandbox if a failed probe stops the last running container of a pod.";
-pub(super) const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
+const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 8] = [VOLUMES, REASON, NO_LIMIT, LAST_RESOURCES, CPU_WEIGHT, CPU_SUM, LAST_PROBED, STOPPED];
+pub const INTENDED: [&str; 12] = [
+    PULL,
+    WORDS,
+    NEVER_RAN,
+    REJECTED,
+    VOLUMES,
+    REASON,
+    NO_LIMIT,
+    LAST_RESOURCES,
+    CPU_WEIGHT,
+    CPU_SUM,
+    LAST_PROBED,
+    STOPPED,
+];
+
+static REWORDED: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of("subPath|^missing value for|non-root|runAsNonRoot|target container"));
 
 /// What differs between any two runs, and what stands for it.
 static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
@@ -45,8 +67,8 @@ pub(super) struct State {
     pub pod: Value,
     /// Each as its type, its reason and its container.
     pub events: BTreeSet<String>,
-    /// The node has reported as many `Normal` events as it may for one pod, and drops further ones.
-    pub drops_events: bool,
+    /// The node has reported as many events of these types as it may for one pod, and drops further ones.
+    pub dropped: Vec<&'static str>,
     /// What each running container sees.
     pub views: BTreeMap<String, Value>,
     /// The status code with which the last step was refused.
@@ -73,16 +95,38 @@ impl State {
         !self.has_ended() && (is_behind || backs_off || !has_begun)
     }
 
-    /// The intended difference that can follow if the node stops this container now, because of its restart rules.
-    pub fn excuse_for_stop(&self, name: &str) -> Option<&'static str> {
+    /// The intended difference that explains these later states, if the probes of the container `name` began to fail in
+    /// this one.
+    pub fn excuse_for_stop(&self, name: &str, ours: &Self, theirs: &Self) -> Option<&'static str> {
         let (field, status) = self.running().find(|(_, status)| status["name"] == name)?;
         let spec = items(&self.pod["spec"][field]).find(|container| container["name"] == name)?;
         let rule = items(&spec["restartPolicyRules"]).next()?;
+        let has_restarted_others = |later: &Self| {
+            let mut others = self.containers().zip(later.containers()).filter(|((_, one), _)| one["name"] != name);
+            others.any(|((_, before), (_, after))| before["restartCount"] != after["restartCount"])
+        };
+        if has_restarted_others(ours) || ours.has_lost_sandbox() {
+            return None;
+        }
         let is_last = self.running().all(|(field, status)| field != "containers" || status["name"] == name);
-        if spec["restartPolicy"] == "Never" && is_last {
+        if spec["restartPolicy"] == "Never" && is_last && theirs.has_lost_sandbox() {
             return Some(LAST_PROBED);
         }
-        (rule["action"] == "RestartAllContainers" && status["restartCount"] != 0).then_some(STOPPED)
+        let backs_off = status["restartCount"] != 0;
+        (rule["action"] == "RestartAllContainers" && backs_off && has_restarted_others(theirs)).then_some(STOPPED)
+    }
+
+    fn has_lost_sandbox(&self) -> bool {
+        let is_lost = |one: &Value| one["type"] == "PodReadyToStartContainers" && one["status"] == "False";
+        items(&self.pod["status"]["conditions"]).any(is_lost) || self.events.contains("Normal SandboxChanged")
+    }
+
+    pub fn is_initialized(&self) -> bool {
+        items(&self.pod["status"]["conditions"]).any(|one| one["type"] == "Initialized" && one["status"] == "True")
+    }
+
+    pub fn is_rejected(&self) -> bool {
+        self.has_ended() && self.containers().next().is_none()
     }
 
     fn has_ended(&self) -> bool {
@@ -100,18 +144,53 @@ impl State {
                 }
             }
         }
-        if self.drops_events || ours.drops_events {
-            theirs.events.retain(|event| !event.starts_with("Normal"));
-            theirs.events.extend(ours.events.iter().filter(|event| event.starts_with("Normal")).cloned());
+        for dropped in self.dropped.iter().chain(&ours.dropped) {
+            theirs.events.retain(|event| !event.starts_with(dropped));
+            theirs.events.extend(ours.events.iter().filter(|event| event.starts_with(dropped)).cloned());
+        }
+        for container in ours.events.iter().filter_map(|event| event.strip_prefix("Warning Failed ")) {
+            let pulled = format!("Normal Pulled {container}");
+            theirs.events.retain(|event| *event != pulled || ours.events.contains(event));
         }
         if theirs.events.contains("Normal ResizeCompleted") {
-            theirs.mend_resize(ours);
+            theirs.take_resize(ours);
+        }
+        if self.pod["status"]["phase"] == "Failed" {
+            theirs.fail_conditions();
+            theirs.take_waiting(ours);
         }
         theirs
     }
 
+    /// [`REASON`]: a kubelet can fail a pod after it has made the conditions, for the earlier phase.
+    fn fail_conditions(&mut self) {
+        let is_early = |condition: &&mut Value| {
+            condition["reason"] == "ContainersNotReady"
+                || condition["type"] == "AllContainersRestarting" && condition["reason"].is_null()
+        };
+        for condition in items_mut(self.pod["status"].get_mut("conditions")).filter(is_early) {
+            condition["reason"] = "PodFailed".into();
+            remove(condition, "/message");
+        }
+    }
+
+    /// [`NEVER_RAN`]: a kubelet decides by the status that it last read from the API.
+    fn take_waiting(&mut self, ours: &Self) {
+        let ends_with_sidecar =
+            items(&ours.pod["spec"]["initContainers"]).last().is_some_and(|last| last["restartPolicy"] == "Always");
+        let both = items_mut(self.pod["status"].get_mut("containerStatuses"))
+            .zip(items(&ours.pod["status"]["containerStatuses"]));
+        for (status, own) in both.filter(|(status, _)| ends_with_sidecar && status["containerID"].is_null()) {
+            if own["state"]["waiting"].is_object()
+                && status["state"]["terminated"]["reason"] == "ContainerStatusUnknown"
+            {
+                status["state"] = own["state"].clone();
+            }
+        }
+    }
+
     /// Takes our values for [`CPU_WEIGHT`] and [`CPU_SUM`].
-    fn mend_resize(&mut self, ours: &Self) {
+    fn take_resize(&mut self, ours: &Self) {
         let copy = |to: &mut Value, from: &Value, pointer: &str| {
             if let Some((to, from)) = to.pointer_mut(pointer).zip(from.pointer(pointer)) {
                 to.clone_from(from);
@@ -146,6 +225,9 @@ impl State {
         status["conditions"] = by(&status["conditions"], "type");
         status["conditionOrder"] = types.into();
         for (_, field) in CONTAINERS {
+            let is_reworded =
+                |one: &&mut Value| REWORDED.is_match(one["state"]["waiting"]["message"].as_str().unwrap_or_default());
+            items_mut(status.get_mut(field)).filter(is_reworded).for_each(|one| one["state"]["waiting"] = json!({}));
             status[field] = by(&status[field], "name");
         }
         let events: BTreeMap<&String, bool> = self.events.iter().map(|event| (event, true)).collect();
@@ -159,17 +241,6 @@ impl State {
             (status["podIP"], status["podIPs"]) = (Value::Null, Value::Null);
             for (_, field) in CONTAINERS {
                 items_mut(status.get_mut(field)).for_each(|container| remove(container, "/state/waiting/message"));
-            }
-        }
-        if status["phase"] == "Failed" {
-            // A kubelet fails a deleted pod that is not initialized after it has made the conditions, for the earlier phase.
-            let is_early = |condition: &&mut Value| {
-                condition["reason"] == "ContainersNotReady"
-                    || condition["type"] == "AllContainersRestarting" && condition["reason"].is_null()
-            };
-            for condition in items_mut(status.get_mut("conditions")).filter(is_early) {
-                condition["reason"] = "PodFailed".into();
-                remove(condition, "/message");
             }
         }
         if status["phase"] != "Pending" && !has_limit(&self.pod["spec"], "memory") {
@@ -197,7 +268,7 @@ impl State {
 
 fn has_limit(spec: &Value, resource: &str) -> bool {
     let has_one = |owner: &Value| owner["resources"]["limits"][resource].is_string();
-    has_one(spec) || CONTAINERS.iter().flat_map(|(field, _)| items(&spec[field])).all(has_one)
+    has_one(spec) || items(&spec["initContainers"]).chain(items(&spec["containers"])).all(has_one)
 }
 
 /// A list as a map, so that a difference names its item.
@@ -212,7 +283,7 @@ mod tests {
     fn waiting(address: Option<&str>, event: &str, restarts: u32) -> Value {
         let container = json!({"name": "a", "restartCount": restarts, "state": {"waiting": {}}});
         let pod = json!({"status": {"phase": "Pending", "podIP": address, "containerStatuses": [container]}});
-        State { pod, events: [event.to_owned()].into(), drops_events: false, views: BTreeMap::new(), refusal: None }
+        State { pod, events: [event.to_owned()].into(), dropped: Vec::new(), views: BTreeMap::new(), refusal: None }
             .to_value()
     }
 
@@ -231,7 +302,7 @@ mod tests {
             let [ours, theirs] = [ours, theirs].map(|requests| State {
                 pod: json!({"status": {"phase": phase, "resources": {"requests": requests}}}),
                 events: BTreeSet::new(),
-                drops_events: false,
+                dropped: Vec::new(),
                 views: BTreeMap::new(),
                 refusal: None,
             });
@@ -249,7 +320,7 @@ mod tests {
             let [ours, theirs] = both.map(|(shares, sum)| State {
                 pod: json!({"spec": spec, "status": {"resources": {"limits": {"cpu": sum}}}}),
                 events: [event.to_owned()].into(),
-                drops_events: false,
+                dropped: Vec::new(),
                 views: [("a".into(), json!({"cgroups": {"container": {"cpu.shares": shares}}}))].into(),
                 refusal: None,
             });
@@ -262,6 +333,33 @@ mod tests {
         assert!(!is_same(resized, &unlimited, weight) && !is_same(resized, &limited, sum));
         assert!(!is_same("Normal Started a", &limited, weight) && !is_same("Normal Started a", &unlimited, sum));
         assert!(!is_same(resized, &limited, [("204", "1"), ("3", "1")]));
+    }
+
+    fn state(pod: Value) -> State {
+        State { pod, events: BTreeSet::new(), dropped: Vec::new(), views: BTreeMap::new(), refusal: None }
+    }
+
+    #[test]
+    fn a_failed_probe_excuses_only_the_kubelets_restart_of_the_other_containers() {
+        let with = |restarts: [u32; 2]| {
+            let status = |name, count| json!({"name": name, "restartCount": count, "state": {"running": {}}});
+            let spec =
+                json!({"containers": [{"name": "b", "restartPolicyRules": [{"action": "RestartAllContainers"}]}]});
+            let statuses = [status("a", restarts[0]), status("b", restarts[1])];
+            state(json!({"spec": spec, "status": {"containerStatuses": statuses}}))
+        };
+        let excuse = |ours, theirs| with([0, 1]).excuse_for_stop("b", &with(ours), &with(theirs));
+        assert_eq!(excuse([0, 2], [1, 2]), Some(STOPPED));
+        assert_eq!([excuse([1, 2], [0, 2]), excuse([1, 2], [1, 2]), excuse([0, 1], [0, 2])], [None; 3]);
+    }
+
+    #[test]
+    fn only_the_kubelet_may_give_a_failed_pod_an_early_reason() {
+        let [early, late] = ["ContainersNotReady", "PodFailed"].map(|reason| {
+            state(json!({"status": {"phase": "Failed", "conditions": [{"type": "Ready", "reason": reason}]}}))
+        });
+        assert_eq!(late.to_value(), early.completed_by(&late).to_value());
+        assert_ne!(early.to_value(), late.completed_by(&early).to_value());
     }
 
     #[test]

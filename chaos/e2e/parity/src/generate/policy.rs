@@ -1,0 +1,42 @@
+//! The steps in which a quota, a LimitRange, a disruption budget or a namespace's Pod Security labels come, change or go.
+
+use rand::{rngs::StdRng, Rng};
+use serde_json::{json, Value};
+
+use super::{
+    steps::{APPLY, JSON_PATCH},
+    template::{sample, Extent},
+    CATALOG,
+};
+use crate::program::{Step, NAMESPACE};
+
+/// The time for a policy to reach the caches of admission.
+const PAUSE: &str = "300ms";
+
+pub(super) fn change(random: &mut StdRng, kind: &str) -> Vec<Step> {
+    let Some(policy) = CATALOG.kinds.iter().find(|policy| policy.kind == kind) else { return Vec::new() };
+    let Some((api_version, template)) = policy.versions.first_key_value() else { return Vec::new() };
+    let name = if policy.is_global { NAMESPACE } else { "policy" };
+    let (title, url) = (format!("the {kind}"), format!("{}/{name}", policy.collection(api_version)));
+    let apply = |object| Step::new(&title, "PATCH", &format!("{url}?fieldManager=policy")).body(APPLY, object);
+    let mut object = json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name}});
+    let steps = if policy.is_global {
+        object["metadata"]["labels"] = sample(random, &CATALOG.security, Extent::Whole);
+        vec![apply(object)]
+    } else if random.random_bool(0.2) {
+        vec![Step::new(&title, "DELETE", &url)]
+    } else {
+        object["spec"] = sample(random, &template["spec!"], Extent::Whole);
+        // The part of the policy's controller, which does not run here.
+        let status = match object["spec"]["hard"].as_object() {
+            Some(hard) => json!({"hard": hard, "used": hard.keys().map(|name| (name, "0")).collect::<Value>()}),
+            None => sample(random, &template["status"], Extent::Whole),
+        };
+        let report = (!status.is_null()).then(|| {
+            let patch = json!([{"op": "add", "path": "/status", "value": status}]);
+            Step::new("its status", "PATCH", &format!("{url}/status?fieldManager=controller")).body(JSON_PATCH, patch)
+        });
+        std::iter::once(apply(object)).chain(report).collect()
+    };
+    steps.into_iter().map(|step| step.header("Pause", PAUSE)).collect()
+}
