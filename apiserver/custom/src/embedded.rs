@@ -49,6 +49,24 @@ pub fn read(
     Ok(())
 }
 
+/// # Errors
+/// The text for the first embedded object whose apiVersion or kind is not a string.
+pub fn check_types(schema: &Schema, value: &Value, at: &Step) -> Result<(), String> {
+    match (value, &schema.items) {
+        (Value::Object(map), _) => map.iter().try_for_each(|(name, below)| {
+            let at = Step::Field(at, name);
+            if schema.embedded && (name == "apiVersion" || name == "kind") && !below.is_string() {
+                return Err(format!("{}: Invalid value: {below}: must be a string", at.path(true)));
+            }
+            schema.field(name).map_or(Ok(()), |inner| check_types(inner, below, &at))
+        }),
+        (Value::Array(list), Some(inner)) => {
+            list.iter().enumerate().try_for_each(|(index, item)| check_types(inner, item, &Step::Index(at, index)))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Gives the paths of unknown fields, from `metadata` on.
 pub fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
     // The kind that has nothing but metadata.
@@ -96,11 +114,11 @@ pub fn check(schema: &Schema, value: &Value, at: &Path, causes: &mut Causes) {
 
 fn check_object(object: &Value, at: &Path, causes: &mut Causes) {
     for name in ["apiVersion", "kind"] {
-        match &object[name] {
-            Value::Null => causes.required(&at.child(name), ""),
-            Value::String(text) if text.is_empty() => causes.invalid(&at.child(name), "", "must not be empty"),
-            Value::String(_) => {}
-            other => causes.invalid(&at.child(name), other.clone(), "must be a string"),
+        match object.get(name) {
+            None => causes.required(&at.child(name), ""),
+            Some(Value::String(text)) if text.is_empty() => causes.invalid(&at.child(name), "", "must not be empty"),
+            Some(Value::String(_)) => {}
+            Some(other) => causes.invalid(&at.child(name), other.clone(), "must be a string"),
         }
     }
     let api_version = meta::api_version(object);

@@ -15,8 +15,23 @@ use crate::{
 pub fn check(schema: &Schema, value: &Value, old: Option<&Value>, at: &Step, causes: &mut Causes) {
     let mut found = Causes::new();
     check_node(schema, value, old, at, &mut found);
-    if !found.is_empty() && old != Some(value) {
+    if !found.is_empty() && !is_unchanged(schema, value, old) {
         causes.extend(found);
+    }
+}
+
+/// The order of a list with keys does not count. As in Kubernetes, a field without a schema always counts as changed.
+fn is_unchanged(schema: &Schema, value: &Value, old: Option<&Value>) -> bool {
+    match (value, old, &schema.items) {
+        (Value::Object(new), Some(Value::Object(old)), _) => {
+            let is_kept =
+                |(name, value)| schema.field(name).is_some_and(|inner| is_unchanged(inner, value, old.get(name)));
+            new.len() == old.len() && new.iter().map(|(name, value)| (name.as_str(), value)).all(is_kept)
+        }
+        (Value::Array(new), Some(Value::Array(before)), Some(inner)) if schema.list == ListType::Map => {
+            new.len() == before.len() && new.iter().all(|item| is_unchanged(inner, item, old_item(schema, item, old)))
+        }
+        _ => old == Some(value),
     }
 }
 
@@ -159,7 +174,7 @@ fn check_fields(schema: &Schema, value: &Value, old: Option<&Value>, at: &Step, 
     let Some(map) = value.as_object() else { return };
     check_count(schema.checks.properties, map.len(), "properties", at, causes);
     for (name, below) in map {
-        let old = old.filter(|_| !schema.atomic).and_then(|old| old.get(name));
+        let old = old.and_then(|old| old.get(name));
         match schema.field(name) {
             Some(inner) => check(inner, below, old, &Step::Field(at, name), causes),
             None if matches!(schema.additional, Additional::Forbidden) => {

@@ -154,6 +154,7 @@ impl CustomFields for Version {
 
     fn prune(&self, object: &mut Value) -> Result<Vec<String>, String> {
         let unknown = self.prune_applied(object)?;
+        embedded::check_types(&self.schema, object, &Step::Root)?;
         defaults::drop_nulls(&self.schema, object);
         Ok(unknown)
     }

@@ -19,7 +19,8 @@ mod tests;
 
 pub use configuration::merge_configuration;
 pub use fields::{Element, FieldSet};
-pub use scale::{scale_owners, settle_scale};
+pub use reach::keeps_metadata;
+pub use scale::{scale_owners, scale_owners_by_version, settle_scale, settle_scale_by_version};
 pub use versions::Versions;
 
 use futures::FutureExt;
@@ -103,9 +104,11 @@ impl<'a> Writer<'a> {
         take_managed_fields(&mut before);
         let before_as_go = zeros::as_go(schema, before.clone());
         if live.is_some() && entries.is_empty() {
-            let fields = self.reached(compare(node, &zeros::as_go(schema, json!({})), &before_as_go).written);
+            let stored = zeros::as_stored(schema, before_as_go.clone());
+            let fields = self.reached(compare(node, &zeros::as_go(schema, json!({})), &stored).written);
             entries.push(Entry { manager: BEFORE_FIRST_APPLY.into(), fields, ..self.entry(false) });
         }
+        entries.retain(|entry| self.can_read(&entry.api_version));
         self.adapt(&mut entries);
 
         let mut mine =
@@ -188,7 +191,7 @@ impl<'a> Writer<'a> {
             Value::Array(given) if self.subresource.is_empty() => Some(given),
             _ => None,
         };
-        let listed = match given {
+        let mut listed = match given {
             Some(given) if given.len() <= 1 && given.iter().all(|entry| entry == &json!({})) => Vec::new(),
             Some(given) if given == stored || given.iter().all(|entry| Entry::from_value(entry).is_some()) => given,
             _ => stored.to_vec(),
@@ -196,6 +199,7 @@ impl<'a> Writer<'a> {
         if old.is_some() && listed.is_empty() {
             return;
         }
+        listed.retain(|entry| self.can_read(entry["apiVersion"].as_str().unwrap_or_default()));
         let empty = json!({});
         let (old, mut mine) = (old.unwrap_or(&empty), self.entry(false));
         let own = self.reach(compare_stored(self.schema, old, new));
@@ -219,6 +223,12 @@ impl<'a> Writer<'a> {
             entries.push(mine);
         }
         managed::write_beside(new, entries, unread);
+    }
+
+    /// Events are served in two groups. Kubernetes cannot convert fields between them, and forgets their managers.
+    fn can_read(&self, api_version: &str) -> bool {
+        let own = self.schema.gvk();
+        own.kind != "Event" || self.schema.is_custom() || api_version == own.api_version()
     }
 
     fn entry(&self, applied: bool) -> Entry {

@@ -41,6 +41,22 @@ pub fn as_go(schema: &Schema, mut object: Value) -> Value {
     object
 }
 
+/// The result of [`as_go`] after kube-apiserver has stored it, which turns each empty list into null.
+pub(crate) fn as_stored(schema: &Schema, mut object: Value) -> Value {
+    fn walk(value: &mut Value) {
+        match value {
+            Value::Array(list) if list.is_empty() => *value = Value::Null,
+            Value::Array(list) => list.iter_mut().for_each(walk),
+            Value::Object(map) => map.values_mut().for_each(walk),
+            _ => {}
+        }
+    }
+    if !schema.is_custom() {
+        walk(&mut object);
+    }
+    object
+}
+
 fn write_as_go(facts: &Facts, shape: &Shape, value: &mut Value) {
     match (shape, value) {
         (Shape::Struct(id), Value::Object(map)) => {

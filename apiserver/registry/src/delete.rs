@@ -77,7 +77,8 @@ impl ResourceStore {
         self.storage.delete_unreadable(&self.key(namespace, name)?, dry_run).await
     }
 
-    /// Deletes every object that `params` select. An object that is gone by then is no error.
+    /// Deletes every object that `params` select, and returns them as they were. An object that is gone by then is no
+    /// error.
     pub async fn delete_collection(
         &self,
         request: &WriteRequest,
@@ -97,7 +98,7 @@ impl ResourceStore {
             for object in page.objects {
                 let (of, name) = (meta::namespace(object.value()), meta::name(object.value()));
                 match self.delete(request, of, name, options, hook).await {
-                    Ok(one) => deleted.objects.push(one.object),
+                    Ok(_) => deleted.objects.push(object.clone()),
                     Err(error) if error.is_not_found() => {}
                     Err(error) => return Err(error),
                 }
@@ -138,9 +139,11 @@ impl Update for Step<'_> {
 
 impl Step<'_> {
     fn check_preconditions(&self, object: &Value) -> ApiResult<()> {
-        // Here, and only here, the kind stands for the resource.
-        let info = self.store.info();
-        let kind = GroupResource { group: info.group.to_owned(), resource: info.kind.to_owned() };
+        // Here, and only here, the stored kind stands for the resource, except for a namespace.
+        let (info, stored) = (self.store.info(), self.store.resource.conversion());
+        let group = stored.map_or_else(|| info.group.to_owned(), |stored| stored.resource.group);
+        let is_namespace = group.is_empty() && info.kind == "Namespace";
+        let kind = GroupResource { group, resource: if is_namespace { info.plural } else { info.kind }.to_owned() };
         let conflict = |text: String| Err(ApiStatus::conflict(&kind, self.name, &text));
         if let Some(wanted) = &self.options.precondition_uid {
             let actual = meta::uid(object);
@@ -171,6 +174,13 @@ impl Step<'_> {
         }
     }
 
+    /// The garbage collector does not watch Events, so it would never remove its finalizer from one.
+    fn policy(&self) -> Option<Propagation> {
+        let info = self.store.info();
+        let is_event = info.plural == "events" && ["", "events.k8s.io"].contains(&info.group);
+        self.options.propagation_policy.filter(|_| !is_event)
+    }
+
     /// The grace period that the client asks for. A negative one counts as the shortest possible.
     fn requested_s(&self) -> Option<i64> {
         self.options.grace_period_s.map(|s| if s < 0 { 1 } else { s })
@@ -178,10 +188,13 @@ impl Step<'_> {
 
     /// The deletion has begun before: it can only be made shorter. What waits for finalizers alone may get another policy.
     fn shorten(&mut self, current: &Value) -> Verdict {
+        if self.store.resource.deletion_blocked(current) {
+            return Verdict::Keep;
+        }
         let left = meta::deletion_grace_period_s(current).unwrap_or(0);
-        if left == 0 && self.options.propagation_policy.is_some() {
+        if left == 0 && self.policy().is_some() {
             let mut object = current.clone();
-            set_finalizers(&mut object, self.options.propagation_policy);
+            set_finalizers(&mut object, self.policy());
             return match self.is_held(&object) {
                 true if object == *current => Verdict::Keep,
                 true => self.write(object),
@@ -192,7 +205,8 @@ impl Step<'_> {
             return if left == 0 && !self.is_held(current) { Verdict::Delete } else { Verdict::Keep };
         };
         let mut object = current.clone();
-        if wanted == 0 && !self.is_held(current) {
+        set_finalizers(&mut object, self.policy());
+        if wanted == 0 && !self.is_held(&object) {
             meta::set_deletion_grace_period_s(&mut object, Some(0));
             self.last = Some(object);
             return Verdict::Delete;
@@ -210,7 +224,7 @@ impl Step<'_> {
         let mut object = current.clone();
         let decided = meta::finalizers(&object).iter().any(|finalizer| [ORPHAN, FOREGROUND].contains(finalizer));
         let default = (!decided && self.store.resource.orphans_dependents()).then_some(Propagation::Orphan);
-        set_finalizers(&mut object, self.options.propagation_policy.or(default));
+        set_finalizers(&mut object, self.policy().or(default));
         let own_grace_s = self.store.resource.grace_period_s(&object, self.requested_s());
         let grace_s = own_grace_s.unwrap_or(0).clamp(0, GRACE_PERIOD_S_MAX);
         let is_gone = grace_s == 0 && !self.is_held(&object);

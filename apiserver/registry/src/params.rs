@@ -92,7 +92,7 @@ impl DeleteOptions {
             value => Some(value.as_i64().ok_or_else(|| wrong("gracePeriodSeconds is not an integer"))?),
         };
         let orphan_dependents = body["orphanDependents"].as_bool();
-        let policy = text(&body["propagationPolicy"]);
+        let policy = body["propagationPolicy"].as_str().map(str::to_owned);
         if let (Some(_), Some(policy)) = (orphan_dependents, &policy) {
             return Err(invalid(|at, causes| {
                 let detail = "orphanDependents and deletionPropagation cannot be both set";

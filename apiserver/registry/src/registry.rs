@@ -92,10 +92,10 @@ impl Registry {
         let (stored, version) = (store.storage().clone(), resource.info().gvk().api_version());
         let convert = there.convert;
         let storage = ConvertedStorage::new(stored, &there.api_version, &version, config(&resource), convert.clone());
-        let schemas = vec![store.resource().schema(), resource.schema()];
+        let siblings = vec![store.resource().clone(), resource.clone()];
         let serve = |resource: SharedResource, storage| {
             let store = ResourceStore::new(self.env.clone(), resource, storage);
-            self.insert(store.with_versions(convert.clone()).with_schemas(schemas.clone()))
+            self.insert(store.with_versions(convert.clone()).with_siblings(siblings.clone()))
         };
         serve(store.resource().clone(), store.storage().clone());
         serve(resource, Arc::new(storage))
@@ -132,7 +132,7 @@ impl Registry {
         }
         let storage = self.storage(config_of_stored.optional(), cached);
         let versions: Vec<GroupVersionResource> = kind.served.iter().map(|served| served.info().gvr()).collect();
-        let schemas: Vec<_> = kind.served.iter().map(|served| served.schema()).chain([stored.schema()]).collect();
+        let siblings: Vec<_> = kind.served.iter().cloned().map(SharedResource::from).chain([stored]).collect();
         for served in kind.served {
             let served = SharedResource::from(served);
             let version = served.info().gvk().api_version();
@@ -143,7 +143,7 @@ impl Registry {
                 Arc::new(ConvertedStorage::new(stored, &stored_version, &version, config, convert))
             };
             let store = ResourceStore::new(self.env.clone(), served, storage);
-            self.insert(store.with_versions(kind.convert.clone()).with_schemas(schemas.clone()));
+            self.insert(store.with_versions(kind.convert.clone()).with_siblings(siblings.clone()));
         }
         let mut stores = self.stores.write().unwrap_or_else(PoisonError::into_inner);
         stores.retain(|gvr, _| !is_version_of(gvr, &resource) || versions.contains(gvr));

@@ -31,8 +31,9 @@ impl ResourceStore {
         let missing = || ApiStatus::not_found(&self.group_resource, name);
         let make = |current: Option<&Value>| {
             let current = current.ok_or_else(missing)?;
-            let (mut seen, replicas) = (self.scale_of(current), self.resource.replicas_path());
-            meta::set(&mut seen, "managedFields", apply::scale_owners(current, &replicas));
+            let mut seen = self.scale_of(current);
+            let replicas = |api_version: &str| self.in_version(api_version).unwrap_or(&self.resource).replicas_path();
+            meta::set(&mut seen, "managedFields", apply::scale_owners_by_version(current, &replicas));
             let mut scale = (change.make)(Some(&seen))?;
             if !change.apply {
                 apply::track_update(
@@ -45,7 +46,7 @@ impl ResourceStore {
                 );
             }
             let mut object = self.with_scale(name, current, &scale)?;
-            apply::settle_scale(&mut object, &replicas, &scale);
+            apply::settle_scale_by_version(&mut object, &replicas, &scale);
             Ok(object)
         };
         let request = WriteRequest { subresource: "scale".into(), ..request.clone() };

@@ -24,8 +24,8 @@ pub struct ResourceStore {
     pub(crate) group_resource: GroupResource,
     /// `None` if the resource has one version.
     convert: Option<Arc<dyn Convert>>,
-    /// The schemas of all its versions, if it has several.
-    schemas: Vec<Schema>,
+    /// All its versions, if it has several.
+    versions: Vec<SharedResource>,
 }
 
 /// The result of a create, update or patch.
@@ -45,7 +45,7 @@ impl ResourceStore {
             resource,
             storage,
             convert: None,
-            schemas: Vec::new(),
+            versions: Vec::new(),
         }
     }
 
@@ -57,8 +57,12 @@ impl ResourceStore {
 
     /// Lets field ownership follow an object through these versions.
     #[must_use]
-    pub(crate) fn with_schemas(self, schemas: Vec<Schema>) -> Self {
-        Self { schemas, ..self }
+    pub(crate) fn with_siblings(self, versions: Vec<SharedResource>) -> Self {
+        Self { versions, ..self }
+    }
+
+    pub(crate) fn in_version(&self, api_version: &str) -> Option<&SharedResource> {
+        self.versions.iter().find(|version| version.info().gvk().api_version() == api_version)
     }
 
     /// Brings objects of this resource to another version.
@@ -189,7 +193,7 @@ impl ResourceStore {
 #[async_trait]
 impl Versions for ResourceStore {
     fn schema(&self, api_version: &str) -> Option<Schema> {
-        self.schemas.iter().find(|schema| schema.gvk().api_version() == api_version).cloned()
+        self.in_version(api_version).map(|version| version.schema())
     }
 
     async fn convert(&self, object: Value, api_version: &str) -> ApiResult<Value> {

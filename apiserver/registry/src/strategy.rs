@@ -2,6 +2,7 @@
 //! store, no clock.
 
 use keelstone_machinery::{
+    apply,
     field::{Causes, Path},
     meta, validation, zeros,
 };
@@ -42,6 +43,11 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
 /// PrepareForUpdate: resets on `new` what this request may not change, and increments the generation.
 pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut Value, old: &Value) {
     keep_system_fields(new, old);
+    if apply::keeps_metadata(&resource.schema(), &context.subresource) {
+        for key in ["labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"] {
+            meta::set(new, key, old["metadata"][key].clone());
+        }
+    }
     zeros::spell_like(&resource.schema(), new, old);
     if context.subresource == "status" {
         zeros::omit_in_status(&resource.schema(), new);

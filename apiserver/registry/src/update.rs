@@ -201,7 +201,7 @@ impl Step<'_> {
         self.hook.may_create().await?;
         let mut object = self.made(None).await?;
         store.check_identity(self.namespace, Some(self.name), &mut object)?;
-        if !matches!(meta::resource_version(&object), "" | "0") {
+        if self.owners != Owners::Tracked && !matches!(meta::resource_version(&object), "" | "0") {
             return Err(ApiStatus::conflict_modified(&store.group_resource, self.name));
         }
         store.fill_defaults(&mut object)?;
@@ -293,6 +293,7 @@ impl Update for Step<'_> {
                 self.last = Some(object);
                 Ok(Verdict::Delete)
             }
+            Verdict::Keep if self.is_over(current.value()) => Ok(Verdict::Delete),
             verdict => Ok(verdict),
         }
     }

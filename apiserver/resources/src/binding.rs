@@ -9,11 +9,12 @@ use serde_json::{json, Value};
 use crate::check;
 use crate::conditions;
 use crate::json::{child, entries, get_mut, has, is_empty, remove, set, text};
+use crate::pod_spec::annotations;
 
 /// Checks the body of a binding of the pod `name`.
 ///
 /// # Errors
-/// 400 if the body names another pod, 422 if it names no node.
+/// 400 if the body names another pod, 422 if its node, labels or annotations are invalid.
 pub fn validate(binding: &Value, name: &str) -> ApiResult<()> {
     let given = text(binding, "metadata.name");
     if !given.is_empty() && given != name {
@@ -26,7 +27,15 @@ pub fn validate(binding: &Value, name: &str) -> ApiResult<()> {
     }
     if is_empty(binding, "target.name") {
         check::required(&mut causes, "target.name", "");
+    } else {
+        check::dns_subdomain(&mut causes, "target.name", text(binding, "target.name"));
     }
+    check::labels(&mut causes, "metadata.labels", binding, "metadata.labels");
+    check::annotations(&mut causes, "metadata.annotations", binding, "metadata.annotations");
+    invalid_if_any(name, causes)
+}
+
+fn invalid_if_any(name: &str, causes: Causes) -> ApiResult<()> {
     if causes.is_empty() {
         return Ok(());
     }
@@ -37,15 +46,20 @@ pub fn validate(binding: &Value, name: &str) -> ApiResult<()> {
 ///
 /// # Errors
 /// 409 if the pod is another one than the binding means, is being deleted, has a node already or is held back
-/// by scheduling gates.
+/// by scheduling gates; 422 if it changes an annotation that is fixed.
 pub fn apply(binding: &Value, pod: &mut Value, now_unix_s: i64) -> ApiResult<()> {
     let name = meta::name(pod).to_owned();
     refuse(binding, pod, &name).map_or(Ok(()), |message| Err(conflict(&name, &message)))?;
     if let Some(spec) = child(pod, "spec") {
         set(spec, "nodeName", text(binding, "target.name"));
     }
-    for (key, value) in entries(binding, "metadata.annotations") {
-        meta::set_annotation(pod, key, value.as_str());
+    if !is_empty(binding, "metadata.annotations") {
+        let (old, mut causes) = (json!({"metadata": {"annotations": pod["metadata"]["annotations"]}}), Causes::new());
+        entries(binding, "metadata.annotations")
+            .for_each(|(key, value)| meta::set_annotation(pod, key, value.as_str()));
+        annotations::check_update(pod, &old, &mut causes);
+        check::annotations(&mut causes, "metadata.annotations", pod, "metadata.annotations");
+        invalid_if_any("", causes)?;
     }
     for (key, value) in entries(binding, "metadata.labels") {
         meta::set_label(pod, key, value.as_str());

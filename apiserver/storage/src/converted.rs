@@ -2,7 +2,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::StreamExt;
-use keelstone_machinery::{gvk::GroupResource, meta, status::ApiResult};
+use keelstone_machinery::{
+    gvk::GroupResource,
+    meta,
+    status::{ApiResult, ApiStatus},
+};
 use serde_json::Value;
 
 use crate::{
@@ -68,6 +72,17 @@ impl ConvertedStorage {
         Ok(self.shown(vec![object]).await?.pop().unwrap_or(known))
     }
 
+    /// An error names the resource as it is seen here, which may be in another group.
+    fn renamed(&self, error: ApiStatus, key: &str) -> ApiStatus {
+        let name = key.rsplit('/').next().unwrap_or(key);
+        match error {
+            _ if self.config.resource == *self.stored.group_resource() => error,
+            _ if error.is_not_found() => ApiStatus::not_found(&self.config.resource, name),
+            _ if error.is_already_exists() => ApiStatus::already_exists(&self.config.resource, name),
+            _ => error,
+        }
+    }
+
     /// An object as it is stored.
     async fn to_store(&self, object: Value) -> ApiResult<Value> {
         if meta::api_version(&object) == self.stored_version {
@@ -86,11 +101,12 @@ impl Storage for ConvertedStorage {
 
     async fn create(&self, key: &str, object: Value, ttl_s: Option<i64>, dry_run: bool) -> ApiResult<StoredObject> {
         let object = self.to_store(object).await?;
-        self.shown_one(self.stored.create(key, object, ttl_s, dry_run).await?).await
+        self.shown_one(self.stored.create(key, object, ttl_s, dry_run).await.map_err(|error| self.renamed(error, key))?)
+            .await
     }
 
     async fn get(&self, key: &str, freshness: Freshness) -> ApiResult<StoredObject> {
-        self.shown_one(self.stored.get(key, freshness).await?).await
+        self.shown_one(self.stored.get(key, freshness).await.map_err(|error| self.renamed(error, key))?).await
     }
 
     async fn list(&self, prefix: &str, mut options: ListOptions) -> ApiResult<ListPage> {

@@ -49,7 +49,8 @@ pub(super) async fn add_service_account(
     if let (false, Some(secrets)) = (has_secrets, account.get("imagePullSecrets")) {
         spec["imagePullSecrets"] = secrets.clone();
     }
-    Ok(())
+    // As in Kubernetes, this refusal precedes those of validation.
+    check_secrets(request, &account, || unlisted_of_pod(pod, &account))
 }
 
 /// Validates a new pod, or new ephemeral containers, after the mutating webhooks: the account must exist, and
@@ -67,11 +68,20 @@ pub(super) async fn check(request: &Request, pod: Option<&Value>, lister: &Arc<d
         return Err(request.forbidden(&text));
     };
     let account = find_account(request, lister, name).await?;
+    check_secrets(request, &account, || unlisted(pod, &account))
+}
+
+fn check_secrets(
+    request: &Request,
+    account: &Value,
+    unlisted: impl Fn() -> Option<(String, &'static str)>,
+) -> ApiResult<()> {
     // Go's spellings of true.
-    if !matches!(meta::annotation(&account, ENFORCES_SECRETS), Some("1" | "t" | "T" | "true" | "True" | "TRUE")) {
+    if !matches!(meta::annotation(account, ENFORCES_SECRETS), Some("1" | "t" | "T" | "true" | "True" | "TRUE")) {
         return Ok(());
     }
-    let Some((used, what)) = unlisted(pod, &account) else { return Ok(()) };
+    let Some((used, what)) = unlisted() else { return Ok(()) };
+    let name = meta::name(account);
     let text = format!("{used} is not allowed because service account {name} does not reference that {what}");
     Err(request.forbidden(&text))
 }

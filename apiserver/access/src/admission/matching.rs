@@ -9,19 +9,12 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
+use keelstone_machinery::constants::REVIEWS;
+
 use super::{namespace, Operation, Request};
 use crate::Lister;
 
 const CONFIGURATIONS: &str = "admissionregistration.k8s.io";
-/// The token and access reviews. Were they refused, nobody could mend what refuses them.
-const REVIEWS: [(&str, &str); 6] = [
-    ("authentication.k8s.io", "selfsubjectreviews"),
-    ("authentication.k8s.io", "tokenreviews"),
-    ("authorization.k8s.io", "localsubjectaccessreviews"),
-    ("authorization.k8s.io", "selfsubjectaccessreviews"),
-    ("authorization.k8s.io", "selfsubjectrulesreviews"),
-    ("authorization.k8s.io", "subjectaccessreviews"),
-];
 
 /// Whether no webhook and no policy sees the request: true for their own configurations, and for the reviews.
 pub fn is_exempt(request: &Request) -> bool {

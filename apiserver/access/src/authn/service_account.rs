@@ -90,13 +90,12 @@ impl TokenIssuer {
         })
     }
 
-    /// Answers `authentication.k8s.io/v1 TokenRequest`: the request with defaults and its status filled.
+    /// The lifetime that a TokenRequest asks for.
     ///
     /// # Errors
-    /// 422 for a lifetime out of bounds; 409 if the bound object is not the one that the request means.
-    pub fn answer(&self, request: &Value, input: &TokenRequestInput<'_>) -> ApiResult<Value> {
-        let spec = &request["spec"];
-        let expiration_s = spec["expirationSeconds"].as_i64().unwrap_or(TOKEN_S_DEFAULT);
+    /// 422 if it is too short or too long.
+    pub fn expiration_s(request: &Value) -> ApiResult<i64> {
+        let expiration_s = request["spec"]["expirationSeconds"].as_i64().unwrap_or(TOKEN_S_DEFAULT);
         let mut causes = Causes::new();
         let field = Path::new("spec").child("expirationSeconds");
         if expiration_s < TOKEN_S_MIN {
@@ -109,6 +108,16 @@ impl TokenIssuer {
             let kind = GroupKind { group: "authentication.k8s.io".into(), kind: "TokenRequest".into() };
             return Err(ApiStatus::invalid(&kind, "", causes));
         }
+        Ok(expiration_s)
+    }
+
+    /// Answers `authentication.k8s.io/v1 TokenRequest`: the request with defaults and its status filled.
+    ///
+    /// # Errors
+    /// 422 for a lifetime out of bounds; 409 if the bound object is not the one that the request means.
+    pub fn answer(&self, request: &Value, input: &TokenRequestInput<'_>) -> ApiResult<Value> {
+        let spec = &request["spec"];
+        let expiration_s = Self::expiration_s(request)?;
         let mut audiences: Vec<String> =
             spec["audiences"].as_array().into_iter().flatten().filter_map(Value::as_str).map(Into::into).collect();
         if audiences.is_empty() {

@@ -22,8 +22,13 @@ fn owns(entry: &Entry, field: &FieldSet) -> bool {
 
 /// The managedFields of an object's Scale. `replicas` is the way to the number in the object.
 pub fn scale_owners(object: &Value, replicas: &[&str]) -> Value {
-    let field = only(replicas);
-    let owners = managed::read(object).unwrap_or_default().into_iter().filter(|entry| owns(entry, &field));
+    scale_owners_by_version(object, &|_| replicas.to_vec())
+}
+
+/// [`scale_owners`] for a kind whose versions keep the number in different places.
+pub fn scale_owners_by_version<'a>(object: &Value, replicas: &dyn Fn(&str) -> Vec<&'a str>) -> Value {
+    let is_owner = |entry: &Entry| owns(entry, &only(&replicas(&entry.api_version)));
+    let owners = managed::read(object).unwrap_or_default().into_iter().filter(is_owner);
     let of_scale = |entry| Entry { api_version: SCALE.to_owned(), fields: only(&IN_SCALE), ..entry };
     let mut scale = json!({"metadata": {}});
     managed::write(&mut scale, owners.map(of_scale).collect());
@@ -32,22 +37,31 @@ pub fn scale_owners(object: &Value, replicas: &[&str]) -> Value {
 
 /// Brings the owners that an applied Scale has into its object.
 pub fn settle_scale(object: &mut Value, replicas: &[&str], scale: &Value) {
-    let (field, in_scale) = (only(replicas), only(&IN_SCALE));
-    let is_same =
-        |a: &Entry, b: &Entry| (&a.manager, a.applied, &a.subresource) == (&b.manager, b.applied, &b.subresource);
+    settle_scale_by_version(object, &|_| replicas.to_vec(), scale);
+}
+
+/// [`settle_scale`] for a kind whose versions keep the number in different places.
+pub fn settle_scale_by_version<'a>(object: &mut Value, replicas: &dyn Fn(&str) -> Vec<&'a str>, scale: &Value) {
+    let (field, in_scale) = (|api_version: &str| only(&replicas(api_version)), only(&IN_SCALE));
+    let api_version = meta::api_version(object).to_owned();
+    let is_same = |owner: &Entry, entry: &Entry| {
+        let moves = !entry.applied && entry.subresource == "scale" && entry.api_version != api_version;
+        !moves
+            && (&owner.manager, owner.applied, &owner.subresource)
+                == (&entry.manager, entry.applied, &entry.subresource)
+    };
     let mut owners = managed::read(scale).unwrap_or_default();
     owners.retain(|owner| owns(owner, &in_scale));
     let mut entries = managed::read(object).unwrap_or_default();
-    for entry in entries.iter_mut().filter(|entry| owns(entry, &field)) {
+    for entry in entries.iter_mut().filter(|entry| owns(entry, &field(&entry.api_version))) {
         match owners.iter().position(|owner| is_same(owner, entry)) {
             Some(at) => drop(owners.remove(at)),
-            None => entry.fields.subtract(&field),
+            None => entry.fields.subtract(&field(&entry.api_version)),
         }
     }
-    let api_version = meta::api_version(object).to_owned();
     entries.extend(owners.into_iter().map(|owner| Entry {
         api_version: api_version.clone(),
-        fields: field.clone(),
+        fields: field(&api_version),
         ..owner
     }));
     managed::write(object, entries);

@@ -130,7 +130,13 @@ impl Merger {
                 original.insert(key.to_owned(), zeros::always_written(field).unwrap_or_default());
             }
         }
+        // The only field with the strategy `replace`.
+        let is_replaced = matches!(schema, Schema::Struct(ty) if ty.name == "policy.v1.PodDisruptionBudgetSpec");
         match (original.get_mut(key), value) {
+            (Some(whole @ Value::Object(_)), Value::Object(_)) if is_replaced => {
+                whole.clone_from(value);
+                Ok(())
+            }
             (Some(Value::Object(below)), Value::Object(patch)) => self.map(below, patch, self.below(schema, key)),
             (Some(Value::Array(list)), Value::Array(items)) => {
                 let Some(field) = self.field(schema, key).filter(|field| field.patch_merge) else {

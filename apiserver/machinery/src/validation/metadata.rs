@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::{cell::LazyCell, collections::BTreeSet};
 
 use serde_json::Value;
 
@@ -29,7 +29,7 @@ pub fn object_meta(object: &Value, namespaced: bool, name_rule: &dyn Fn(&str) ->
     } else if !namespace.is_empty() {
         causes.forbidden(&path.child("namespace"), "not allowed on this type");
     }
-    common(object, &path, causes);
+    common(object, &Value::Null, &path, causes);
 }
 
 /// A prefix that ends in `-` is valid if the name would be with a letter there.
@@ -40,10 +40,10 @@ fn masked_prefix(prefix: &str) -> String {
     }
 }
 
-fn common(object: &Value, path: &Path, causes: &mut Causes) {
+fn common(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
     labels(object, &path.child("labels"), causes);
     annotations(object, &path.child("annotations"), causes);
-    owners(object, &path.child("ownerReferences"), causes);
+    owners(object, old, &path.child("ownerReferences"), causes);
     for finalizer in meta::finalizers(object) {
         let at = path.child("finalizers");
         causes.invalid_each(&at, finalizer, &qualified_name(finalizer));
@@ -100,20 +100,23 @@ fn annotations(object: &Value, path: &Path, causes: &mut Causes) {
     }
 }
 
-fn owners(object: &Value, path: &Path, causes: &mut Causes) {
+fn owners(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
+    // Earlier releases have stored malformed versions, which must not block updates.
+    let stored = LazyCell::new(|| meta::owner_references(old).iter().map(meta::api_version).collect::<BTreeSet<_>>());
     let (mut controller, mut is_reported) = (None::<String>, false);
     for (index, owner) in meta::owner_references(object).iter().enumerate() {
         let at = path.index(index);
         let text = |key: &str| owner.get(key).and_then(Value::as_str).unwrap_or_default();
-        if text("apiVersion").is_empty() || text("apiVersion").starts_with('/') {
-            causes.required(&at.child("apiVersion"), "version must not be empty");
+        let version = text("apiVersion");
+        if (version.ends_with('/') || version.matches('/').count() > 1) && !stored.contains(version) {
+            causes.invalid(&at.child("apiVersion"), version, "must be <group>/<version> or <version>");
         }
-        for key in ["kind", "name", "uid"] {
+        for key in ["apiVersion", "kind", "name", "uid"] {
             if text(key).is_empty() {
                 causes.required(&at.child(key), "must not be empty");
             }
         }
-        if text("apiVersion") == "v1" && text("kind") == "Event" {
+        if ["v1", "/v1"].contains(&version) && text("kind") == "Event" {
             causes.invalid(&at, owner.clone(), "/v1, Kind=Event is disallowed from being an owner");
         }
         if owner.get("controller").and_then(Value::as_bool) == Some(true) {
@@ -158,5 +161,5 @@ pub fn object_meta_update(new: &Value, old: &Value, causes: &mut Causes) {
     if meta::resource_version(new).is_empty() {
         causes.invalid(&path.child("resourceVersion"), "", "must be specified for an update");
     }
-    common(new, &path, causes);
+    common(new, old, &path, causes);
 }

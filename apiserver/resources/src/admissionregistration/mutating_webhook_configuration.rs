@@ -30,6 +30,7 @@ pub static MUTATING_WEBHOOK_CONFIGURATIONS: Kind = Kind {
         items_mut(object, "webhooks").for_each(|hook| default_if_absent(hook, "reinvocationPolicy", "Never"));
     },
     check: webhook::check,
+    warn: |new, _| webhook::warnings(new),
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         vec![columns::cell(object, "metadata.name"), items(object, "webhooks").len().into(), columns::age(object, now)]
     })

@@ -20,6 +20,7 @@ pub static VALIDATING_WEBHOOK_CONFIGURATIONS: Kind = Kind {
     unconditional_update: false,
     default: webhook::default,
     check: webhook::check,
+    warn: |new, _| webhook::warnings(new),
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         vec![columns::cell(object, "metadata.name"), items(object, "webhooks").len().into(), columns::age(object, now)]
     })

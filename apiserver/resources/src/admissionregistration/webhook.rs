@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, validation};
+use keelstone_machinery::{constants::REVIEWS, field::Causes, validation};
 use serde_json::{json, Value};
 
 use super::{check_name, match_conditions, rules};
@@ -14,6 +14,23 @@ use crate::json::{at, default_if_absent, has, int, items, items_mut, text};
 /// The versions of reviews that the server sends.
 const REVIEW_VERSIONS: &[&str] = &["v1", "v1beta1"];
 const SIDE_EFFECTS: &[&str] = &["None", "NoneOnDryRun"];
+
+/// For the rules that name a resource which no webhook sees.
+pub fn warnings(configuration: &Value) -> Vec<String> {
+    let mut out = Vec::new();
+    for (index, webhook) in items(configuration, "webhooks").iter().enumerate() {
+        for (at, rule) in items(webhook, "rules").iter().enumerate() {
+            let names = |field, name: &str| items(rule, field).iter().any(|item| item == name);
+            for (group, resource) in
+                REVIEWS.iter().filter(|(group, one)| names("apiGroups", group) && names("resources", one))
+            {
+                let why = "is excluded from admission webhooks; this rule will have no effect";
+                out.push(format!("webhooks[{index}].rules[{at}]: {resource}.{group} {why}"));
+            }
+        }
+    }
+    out
+}
 
 pub fn default(object: &mut Value) {
     for hook in items_mut(object, "webhooks") {

@@ -5,6 +5,7 @@ use serde_json::{json, Value};
 use super::{rolling_update, workload};
 use crate::check;
 use crate::columns::{self, column, wide};
+use crate::equal;
 use crate::json::{at, child, default_if_absent, default_if_zero, get_mut, int, set, text};
 use crate::kind::Kind;
 use crate::pod_spec::defaults;
@@ -65,7 +66,10 @@ pub static DAEMON_SETS: Kind = Kind {
     },
     check,
     check_update,
-    warn: |new, old| warnings::changed(new, old, "spec.template"),
+    warn: |new, old| match old {
+        Some(old) if !equal::changed(&INFO, "spec.template", new, old) => Vec::new(),
+        _ => warnings::changed(new, old, "spec.template"),
+    },
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let mut cells = vec![columns::name(object)];
         cells.extend(COUNTS.map(|count| columns::count(object, &format!("status.{count}"))));
@@ -96,9 +100,11 @@ fn default(object: &mut Value) {
     let Some(spec) = child(object, "spec") else { return };
     if let Some(strategy) = child(spec, "updateStrategy") {
         default_if_zero(strategy, "type", "RollingUpdate");
-        if text(strategy, "type") == "RollingUpdate" {
+        // Another type keeps this part only if it is given.
+        let is_rolling = text(strategy, "type") == "RollingUpdate";
+        if is_rolling || !strategy["rollingUpdate"].is_null() {
             if let Some(rolling) = child(strategy, "rollingUpdate") {
-                default_if_absent(rolling, "maxUnavailable", 1);
+                default_if_absent(rolling, "maxUnavailable", i32::from(is_rolling));
                 default_if_absent(rolling, "maxSurge", 0);
             }
         }

@@ -138,7 +138,9 @@ fn template_with_claims(object: &Value) -> Value {
     let volumes = spec.entry("volumes").or_insert_with(|| json!([]));
     if let Some(volumes) = volumes.as_array_mut() {
         volumes.retain(|volume| !claims.contains(text(volume, "name")));
-        volumes.extend(claims.iter().map(|name| json!({"name": name, "persistentVolumeClaim": {"claimName": name}})));
+        // They come first, which shifts the indexes in errors.
+        volumes
+            .splice(..0, claims.iter().map(|name| json!({"name": name, "persistentVolumeClaim": {"claimName": name}})));
     }
     template
 }

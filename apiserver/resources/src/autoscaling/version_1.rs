@@ -87,6 +87,12 @@ const KEY_ORDER: &[&str] = &[
     "lastTransitionTime",
     "reason",
     "message",
+    "ScaleUp",
+    "StabilizationWindowSeconds",
+    "SelectPolicy",
+    "Policies",
+    "Type",
+    "Value",
 ];
 
 /// HorizontalPodAutoscaler, autoscaling/v1.
@@ -196,6 +202,18 @@ fn keys(value: Value, change: fn(&char) -> char) -> Value {
     }
 }
 
+/// The behavior with all of Go's fields.
+fn behavior_as_go(behavior: Value) -> Value {
+    let mut behavior = keys(behavior, char::to_ascii_uppercase);
+    for direction in ["ScaleUp", "ScaleDown"] {
+        let Some(rules) = behavior[direction].as_object_mut() else { continue };
+        for field in ["StabilizationWindowSeconds", "SelectPolicy", "Policies", "Tolerance"] {
+            rules.entry(field).or_insert(Value::Null);
+        }
+    }
+    behavior
+}
+
 /// JSON with its keys in [`KEY_ORDER`].
 fn in_order(value: &Value) -> String {
     match value {
@@ -239,11 +257,14 @@ fn from_stored(object: &mut Value) {
     let others: Vec<Value> = others.map(|metric| metric_from_stored(metric, "target")).collect();
     let measured: Vec<Value> = current.iter().map(|metric| metric_from_stored(metric, "current")).collect();
     let behavior = Some(at(object, "spec.behavior").clone()).filter(Value::is_object);
-    let conditions = items(object, "status.conditions").to_vec();
+    let mut conditions = items(object, "status.conditions").to_vec();
+    for (field, zero) in [("type", json!("")), ("status", json!("")), ("lastTransitionTime", Value::Null)] {
+        conditions.iter_mut().for_each(|condition| default_if_absent(condition, field, zero.clone()));
+    }
     let texts = [
         ("metrics", (!others.is_empty()).then(|| json!(others))),
         ("current-metrics", (!measured.is_empty()).then(|| json!(measured))),
-        ("behavior", behavior.map(|behavior| keys(behavior, char::to_ascii_uppercase))),
+        ("behavior", behavior.map(behavior_as_go)),
         ("conditions", (!conditions.is_empty()).then(|| json!(conditions))),
     ];
     for (name, value) in texts {
@@ -279,7 +300,7 @@ fn kept(object: &Value, name: &str, part: &str, field: &str) -> Option<Value> {
     let value = match name {
         "metrics" => each("target")?,
         "current-metrics" => each("current")?,
-        "behavior" => keys(value, char::to_ascii_lowercase),
+        "behavior" => Some(keys(value, char::to_ascii_lowercase)).filter(|behavior| *behavior != json!({}))?,
         _ => value,
     };
     let mut whole = json!({part: {field: value}});

@@ -8,7 +8,6 @@ use crate::check;
 use crate::columns::{self, column, wide};
 use crate::json::{at, child, copy, default_if_absent, default_if_zero, flag, has, int, is_new, items, text};
 use crate::kind::Kind;
-use crate::pod_spec::warnings;
 use crate::strategy;
 
 static INFO: ResourceInfo = ResourceInfo {
@@ -51,10 +50,9 @@ pub static CRON_JOBS: Kind = Kind {
         default_if_absent(spec, "suspend", false);
         default_if_absent(spec, "successfulJobsHistoryLimit", 3);
         default_if_absent(spec, "failedJobsHistoryLimit", 1);
-        let job = child(spec, "jobTemplate").and_then(|template| child(template, "spec"));
-        if let Some(template) = job.and_then(|spec| child(spec, "template")) {
-            crate::pod_spec::defaults::template(template);
-        }
+        let Some(job) = child(spec, "jobTemplate").and_then(|template| child(template, "spec")) else { return };
+        job.get_mut("podFailurePolicy").into_iter().for_each(super::failure_policy::default);
+        child(job, "template").into_iter().for_each(crate::pod_spec::defaults::template);
     },
     check,
     check_update: |new, old, causes| {
@@ -70,7 +68,7 @@ pub static CRON_JOBS: Kind = Kind {
         check::invalid(causes, "spec.schedule", at(new, "spec.schedule"), detail);
     },
     warn: |new, old| {
-        let mut out = warnings::workload(new, old, "spec.jobTemplate.spec.template");
+        let mut out = super::job_spec::warnings(new, old, "spec.jobTemplate.spec");
         if old.is_some() && text(new, "spec.schedule").contains("TZ") {
             let more = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/";
             let why = "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead";

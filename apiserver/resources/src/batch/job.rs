@@ -9,7 +9,6 @@ use crate::columns::{self, column, wide};
 use crate::equal;
 use crate::json::{at, child, flag, get_mut, has, int, is_empty, is_new, set, text};
 use crate::kind::Kind;
-use crate::pod_spec::warnings;
 use crate::strategy;
 
 pub(super) static INFO: ResourceInfo = ResourceInfo {
@@ -74,7 +73,7 @@ pub static JOBS: Kind = Kind {
     fields: &["status.successful"],
     // The selector has an older name of the field.
     field: |object, _| int(object, "status.succeeded").unwrap_or(0).to_string(),
-    warn: |new, old| warnings::workload(new, old, "spec.template"),
+    warn: |new, old| job_spec::warnings(new, old, "spec"),
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let [containers, images, selector] = workload::wide_cells(object);
         vec![

@@ -21,6 +21,23 @@ const HIGH_MAX: i64 = 10_000;
 const FIXED: [&str; 6] =
     ["selector", "completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"];
 
+/// For a Job or a CronJob whose Job spec is at `path`.
+pub fn warnings(new: &Value, old: Option<&Value>, path: &str) -> Vec<String> {
+    let mut out = crate::pod_spec::warnings::workload(new, old, &format!("{path}.template"));
+    let (spec, is_changed) = (
+        at(new, path),
+        old.is_none_or(|old| keelstone_machinery::meta::generation(old) != keelstone_machinery::meta::generation(new)),
+    );
+    let is_large = int(spec, "completions") > Some(100_000) && int(spec, "parallelism") > Some(10_000);
+    if is_changed && is_large && text(spec, "completionMode") == "Indexed" {
+        out.push(format!(
+            "{path}: In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher than 10^4, \
+             Kubernetes might not be able to track completedIndexes when a big number of indexes fail"
+        ));
+    }
+    out
+}
+
 pub fn default(spec: &mut Value) {
     if !has(spec, "completions") && !has(spec, "parallelism") {
         default_if_absent(spec, "completions", 1);

@@ -114,10 +114,12 @@ impl Resource for Namespaces {
     }
 
     fn deletion_blocked(&self, object: &Value) -> bool {
-        !items(object, "spec.finalizers").is_empty()
+        // The first deletion only begins the termination, even without finalizers.
+        !items(object, "spec.finalizers").is_empty() || keelstone_machinery::meta::deletion_timestamp(object).is_none()
     }
 
     fn prepare_for_deletion(&self, object: &mut Value) {
+        keelstone_machinery::meta::set_deletion_grace_period_s(object, None);
         if let Some(status) = child(object, "status") {
             set(status, "phase", "Terminating");
         }

@@ -8,7 +8,7 @@ use crate::address;
 use crate::check;
 use crate::columns::{self, column, wide, NONE, UNKNOWN};
 use crate::json::{
-    at, default_if_absent, embedded, entries, flag, get_mut, has, int, is_empty, is_new, items, set, text,
+    at, default_if_absent, embedded, entries, flag, get_mut, has, int, is_empty, is_new, items, remove, set, text,
 };
 use crate::pod_spec::validate;
 use crate::strategy;
@@ -207,8 +207,17 @@ impl Resource for Nodes {
     }
 
     // A node that registers itself sends its status with its creation, so it is kept there.
+    fn prepare_for_create(&self, _context: &WriteContext, object: &mut Value) {
+        // Kubernetes does not store an empty map, and then defaults the field when it reads the node.
+        if is_empty(object, "status.allocatable") {
+            get_mut(object, "status").into_iter().for_each(|status| remove(status, "allocatable"));
+            self.default(object);
+        }
+    }
+
     fn prepare_for_update(&self, context: &WriteContext, new: &mut Value, old: &Value) {
         strategy::separate_status(context, new, old);
+        self.prepare_for_create(context, new);
     }
 
     fn validate(&self, object: &Value, causes: &mut Causes) {

@@ -105,11 +105,13 @@ pub static PERSISTENT_VOLUMES: Kind = Kind {
     },
     prepare_update: |context, new, old| {
         let (phase, time) = ("status.phase", "status.lastPhaseTransitionTime");
-        let is_old = !has(new, time) || text(new, phase) != text(old, phase) && at(new, time) == at(old, time);
-        if context.subresource == "status" && is_old {
-            if let Some(status) = child(new, "status") {
-                set(status, "lastPhaseTransitionTime", meta::rfc3339_from_unix(context.now_unix_s));
-            }
+        if context.subresource != "status" || has(new, time) && at(new, time) != at(old, time) {
+            return;
+        }
+        let is_same = text(new, phase) == text(old, phase);
+        let since = if is_same { at(old, time).clone() } else { meta::rfc3339_from_unix(context.now_unix_s).into() };
+        if let Some(status) = child(new, "status").filter(|_| !since.is_null()) {
+            set(status, "lastPhaseTransitionTime", since);
         }
     },
     check,

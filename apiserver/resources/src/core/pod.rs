@@ -119,11 +119,6 @@ impl Resource for Pods {
         strategy::separate_status(context, new, old);
         if let Some(spec) = spec {
             set(new, "spec", spec);
-            if let Some(metadata) = child(new, "metadata") {
-                for key in ["labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"] {
-                    copy(metadata, at(old, "metadata"), key);
-                }
-            }
         }
         // A client that is older than this field leaves it out, and could otherwise not update the pod.
         if let (Some(known), Some(spec)) = (at(old, "spec").get("resources"), new.get_mut("spec")) {

@@ -67,7 +67,9 @@ mod tests {
         assert_eq!(update_errors_of(&Pods, "", new.clone(), old.clone()).len(), 1);
         new["spec"]["containers"][0]["image"] = "y".into();
         new["metadata"]["labels"] = json!({"a": "b"});
-        let after = crate::testing::updated(&Pods, "ephemeralcontainers", new, &old);
+        let (mut after, subresource) = (new, "ephemeralcontainers".into());
+        let context = keelstone_registry::WriteContext { subresource, ..Default::default() };
+        keelstone_registry::strategy::prepare_change(&Pods, &context, &mut after, &old);
         assert_eq!(after["spec"]["containers"], old["spec"]["containers"]);
         assert_eq!(after["metadata"].get("labels"), None);
         assert_eq!(after["spec"]["ephemeralContainers"][0]["name"], "one");

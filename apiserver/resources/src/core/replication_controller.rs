@@ -49,7 +49,11 @@ pub static REPLICATION_CONTROLLERS: Kind = Kind {
         }
     },
     fields: &["status.replicas"],
-    warn: |new, old| warnings::workload(new, old, "spec.template"),
+    warn: |new, old| match old {
+        // At an update, Kubernetes checks the template that is replaced.
+        Some(old) => warnings::changed(old, Some(new), "spec.template"),
+        None => warnings::workload(new, None, "spec.template"),
+    },
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let [containers, images, _] = workload::wide_cells(object);
         vec![

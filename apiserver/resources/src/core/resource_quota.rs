@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{field::Causes, quantity::Quantity, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
 use serde_json::Value;
 
@@ -85,6 +85,17 @@ pub static RESOURCE_QUOTAS: Kind = Kind {
             check_amounts(new, "status.hard", causes);
             check_amounts(new, "status.used", causes);
         }
+    },
+    warn: |new, old| {
+        let amount =
+            |name: &str| Quantity::from_value(&new["spec"]["hard"][name]).ok().map(|one| (name.to_owned(), one));
+        let above_limit = |name: &str| {
+            let (key, request) =
+                amount(&format!("requests.{name}")).or_else(|| amount(name).filter(|_| name != "ephemeral-storage"))?;
+            let (_, limit) = amount(&format!("limits.{name}")).filter(|(_, limit)| request > *limit)?;
+            Some(format!("ResourceQuota {key} ({request}) should be less than limits.{name} ({limit})"))
+        };
+        ["cpu", "memory", "ephemeral-storage"].into_iter().filter(|_| old.is_none()).filter_map(above_limit).collect()
     },
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let (mut requests, mut limits) = (Vec::new(), Vec::new());

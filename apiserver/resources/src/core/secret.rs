@@ -63,8 +63,11 @@ fn required_keys(kind: &str) -> &'static [&'static str] {
 
 /// True if the base64 value holds a JSON object.
 fn is_json(value: &Value) -> bool {
-    let bytes = base64::engine::general_purpose::STANDARD.decode(value.as_str().unwrap_or("")).unwrap_or_default();
-    embedded(bytes).is_some_and(|value| value.is_object() || value.is_null())
+    embedded(decoded(value)).is_some_and(|value| value.is_object() || value.is_null())
+}
+
+fn decoded(value: &Value) -> Vec<u8> {
+    base64::engine::general_purpose::STANDARD.decode(value.as_str().unwrap_or("")).unwrap_or_default()
 }
 
 fn validate_type(object: &Value, causes: &mut Causes) {
@@ -121,6 +124,15 @@ impl Resource for Secrets {
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
         equal::immutable(causes, &INFO, "type", new, old);
         immutable_data(&INFO, new, old, &["data"], causes);
+    }
+
+    fn warnings(&self, new: &Value, _old: Option<&Value>) -> Vec<String> {
+        if text(new, "type") != "kubernetes.io/tls" {
+            return Vec::new();
+        }
+        let lacks_pem = |key: &str| !String::from_utf8_lossy(&decoded(&new["data"][key])).contains("-----BEGIN ");
+        let missing = [("tls.crt", "certificate"), ("tls.key", "key")].into_iter().find(|(key, _)| lacks_pem(key));
+        missing.map(|(_, what)| format!("tls: failed to find any PEM data in {what} input")).into_iter().collect()
     }
 
     fn fields(&self) -> &'static [&'static str] {

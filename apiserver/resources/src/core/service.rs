@@ -143,31 +143,40 @@ fn drop_unused(spec: &mut Value, old: &Value) {
     if !is_local && int(spec, health) == int(old_spec, health) {
         remove(spec, health);
     }
-    if kind == text(old_spec, "type") {
-        return;
+    let old_kind = text(old_spec, "type");
+    let drop_same = |spec: &mut Value, key: &str| {
+        if check::same(at(spec, key), at(old_spec, key)) {
+            remove(spec, key);
+        }
+    };
+    if is_reachable(old_spec) && !is_reachable(spec) {
+        drop_same(spec, "externalTrafficPolicy");
     }
-    if kind == "ExternalName" && check::same(at(spec, "clusterIP"), at(old_spec, "clusterIP")) {
-        ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "internalTrafficPolicy"]
-            .iter()
-            .for_each(|key| remove(spec, key));
+    if kind == "ExternalName" && old_kind != kind {
+        if check::same(at(spec, "clusterIP"), at(old_spec, "clusterIP")) {
+            ["clusterIP", "clusterIPs", "internalTrafficPolicy"].iter().for_each(|key| remove(spec, key));
+        }
+        drop_same(spec, "ipFamilies");
+        drop_same(spec, "ipFamilyPolicy");
     }
-    if !is_external(&kind) {
+    if is_external(old_kind) && !is_external(&kind) {
         let before = node_ports(old_spec);
         for port in items_mut(spec, "ports") {
             if int(port, "nodePort").is_some_and(|number| before.contains(&number)) {
                 remove(port, "nodePort");
             }
         }
-        if check::same(at(spec, "externalTrafficPolicy"), at(old_spec, "externalTrafficPolicy")) {
-            remove(spec, "externalTrafficPolicy");
-        }
     }
-    if kind != "LoadBalancer" {
-        remove(spec, "allocateLoadBalancerNodePorts");
-        if check::same(at(spec, "loadBalancerClass"), at(old_spec, "loadBalancerClass")) {
-            remove(spec, "loadBalancerClass");
-        }
+    if old_kind == "LoadBalancer" && kind != old_kind {
+        drop_same(spec, "allocateLoadBalancerNodePorts");
+        drop_same(spec, "loadBalancerClass");
     }
+}
+
+/// From outside the cluster.
+fn is_reachable(spec: &Value) -> bool {
+    let kind = text(spec, "type");
+    is_external(kind) || (kind == "ClusterIP" && !is_empty(spec, "externalIPs"))
 }
 
 fn ports(object: &Value) -> String {
@@ -224,7 +233,7 @@ impl Resource for Services {
         default_if_zero(spec, "type", "ClusterIP");
         items_mut(spec, "ports").for_each(default_port);
         let kind = text(spec, "type").to_owned();
-        if is_external(&kind) || (kind == "ClusterIP" && !is_empty(spec, "externalIPs")) {
+        if is_reachable(spec) {
             default_if_zero(spec, "externalTrafficPolicy", "Cluster");
         }
         if is_external(&kind) || kind == "ClusterIP" {
@@ -235,7 +244,7 @@ impl Resource for Services {
         }
         let points = get_mut(object, "status").and_then(|status| get_mut(status, "loadBalancer"));
         for point in points.into_iter().flat_map(|balancer| items_mut(balancer, "ingress")) {
-            if !is_empty(point, "ip") {
+            if kind == "LoadBalancer" && !is_empty(point, "ip") {
                 default_if_absent(point, "ipMode", "VIP");
             }
         }

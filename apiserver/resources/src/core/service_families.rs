@@ -27,7 +27,7 @@ pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) ->
         carry_over(spec, old);
         // A Service stays as it is when the cluster gains or loses a family.
         if [POLICY, FAMILIES, ADDRESSES].iter().all(|key| at(spec, key) == at(old, key))
-            && is_unmanaged(spec) == is_unmanaged(old)
+            && (is_unmanaged(spec) == is_unmanaged(old) || text(spec, POLICY) == "PreferDualStack")
         {
             return causes;
         }

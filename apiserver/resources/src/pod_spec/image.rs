@@ -3,26 +3,31 @@
 /// True if an image with this reference is pulled each time unless something else is said: its tag is
 /// `latest`, or it has neither tag nor digest.
 pub fn is_latest(reference: &str) -> bool {
-    if reference.contains('@') {
+    let (name, digest) = reference.split_once('@').map_or((reference, None), |(name, digest)| (name, Some(digest)));
+    if !is_reference(name) || !digest.is_none_or(is_digest) {
         return false;
     }
-    if !is_reference(reference) {
-        return false;
-    }
-    let last = reference.rsplit('/').next().unwrap_or(reference);
-    match last.split_once(':') {
-        Some((_, tag)) => tag == "latest",
-        None => true,
-    }
+    let last = name.rsplit('/').next().unwrap_or(name);
+    last.split_once(':').map_or(digest.is_none(), |(_, tag)| tag == "latest")
+}
+
+fn is_digest(text: &str) -> bool {
+    let Some((algorithm, hash)) = text.split_once(':') else { return false };
+    [("sha256", 64), ("sha384", 96), ("sha512", 128)].contains(&(algorithm, hash.len())) && is_hex(hash)
+}
+
+fn is_hex(text: &str) -> bool {
+    text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'))
 }
 
 /// Whether the text has the form of a reference: an optional host, and a path in lower case.
 fn is_reference(text: &str) -> bool {
     // That is the id of an image, which no repository may be named like.
-    if text.len() == 64 && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f')) {
+    if text.len() == 64 && is_hex(text) {
         return false;
     }
     let path = match text.split_once('/') {
+        Some((host, _)) if host.split('.').any(str::is_empty) => return false,
         Some((host, path)) if host.contains(['.', ':']) || host == "localhost" => path,
         _ => text,
     };
@@ -56,6 +61,9 @@ mod tests {
             ("host:5000/nginx:1.2", "IfNotPresent"),
             ("nginx:1", "IfNotPresent"),
             ("No image", "IfNotPresent"),
+            ("../x", "IfNotPresent"),
+            (&format!("nginx@sha256:{}", "0".repeat(64)), "IfNotPresent"),
+            (&format!("nginx:latest@sha256:{}", "0".repeat(64)), "Always"),
             ("nginx@sha256:0123", "IfNotPresent"),
             ("nginx:latest@sha256:0123", "IfNotPresent"),
         ] {

@@ -42,6 +42,12 @@ pub static RESOURCE_SLICES: Kind = Kind {
     prepare_update: |context, new, _| prepare(context, new),
     check,
     fields: &["spec.driver", "spec.nodeName", "spec.pool.name"],
+    warn: |new, _| {
+        let driver = Some(text(new, "spec.driver")).filter(|driver| *driver != driver.to_lowercase());
+        let why =
+            |name| format!("spec.driver: driver names should be lowercase; {name:?} contains uppercase characters");
+        driver.map(why).into_iter().collect()
+    },
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         vec![
             columns::name(object),

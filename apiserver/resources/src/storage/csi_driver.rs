@@ -68,6 +68,14 @@ pub static CSI_DRIVERS: Kind = Kind {
         let modes = "spec.volumeLifecycleModes";
         check::immutable(causes, modes, at(new, modes), at(old, modes));
     },
+    warn: |new, old| {
+        let is_changed = old.is_none_or(|old| equal::changed(&INFO, "spec.tokenRequests", new, old));
+        let is_exposed = !is_empty(new, "spec.tokenRequests") && !has(new, "spec.serviceAccountTokenInSecrets");
+        let why =
+            "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent \
+                   possible logging of tokens in volume attributes";
+        (is_changed && is_exposed).then(|| why.to_owned()).into_iter().collect()
+    },
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let tokens = items(object, "spec.tokenRequests").iter().map(|request| text(request, "audience"));
         let modes = items(object, "spec.volumeLifecycleModes").iter().filter_map(Value::as_str);

@@ -3,9 +3,10 @@ use keelstone_registry::Column;
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, has, text};
+use crate::json::{at, entries, has, text};
 use crate::kind::Kind;
 use crate::strategy;
+use crate::warnings;
 
 static INFO: ResourceInfo = ResourceInfo {
     group: "storage.k8s.io",
@@ -31,6 +32,14 @@ pub static CSI_STORAGE_CAPACITIES: Kind = Kind {
         if has(object, "capacity") {
             check::quantity(causes, "capacity", at(object, "capacity"));
         }
+    },
+    warn: |new, _| {
+        let mut out = Vec::new();
+        warnings::node_selector_term(at(new, "nodeTopology"), false, "nodeTopology", &mut out);
+        for (label, _) in entries(new, "nodeTopology.matchLabels") {
+            out.extend(warnings::node_label(label).map(|why| format!("nodeTopology.matchLabels.{label}: {why}")));
+        }
+        out
     },
     ..Kind::new(&INFO, COLUMNS, |object, _| {
         vec![columns::name(object), columns::cell(object, "storageClassName"), columns::or_unset(object, "capacity")]

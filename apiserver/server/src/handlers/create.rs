@@ -2,7 +2,7 @@ use http::Response;
 use keelstone_machinery::status::ApiResult;
 use keelstone_registry::Written;
 
-use super::{decode, hook::Hook, Call};
+use super::{decode, hook::Hook, owners, Call};
 use crate::body::Body;
 
 impl Call<'_> {
@@ -10,7 +10,8 @@ impl Call<'_> {
         self.context.negotiate(true)?;
         let request = self.context.write_request()?;
         let body = self.read_body(body).await?;
-        let (object, warnings) = decode::object(self.context, &body, &self.store.resource().schema())?;
+        let (mut object, mut warnings) = decode::object(self.context, &body, &self.store.resource().schema())?;
+        warnings.extend(owners::dedup_sent(&mut object));
         let hook = Hook::new(self, request.dry_run);
         let outcome = self.store.create(&request, self.list_namespace(), object, &hook).await;
         hook.settle(outcome.as_ref().map(|o| o.value()).map_err(|e| e.code)).await;

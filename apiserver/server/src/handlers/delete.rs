@@ -19,6 +19,7 @@ const ANSWERS_WITH_OBJECT: [(&str, &[&str]); 3] = [
     (
         "",
         &[
+            "namespaces",
             "persistentvolumeclaims",
             "persistentvolumes",
             "pods",
@@ -37,7 +38,7 @@ impl Call<'_> {
         let (style, _) = self.context.negotiate(true)?;
         let mut request = self.context.write_request()?;
         let body = self.read_body(body).await?;
-        let (options, is_unsafe) = delete_options(self.context, &body)?;
+        let Deletion { options, is_unsafe, pending_code } = delete_options(self.context, &body)?;
         if is_unsafe {
             return self.delete_unreadable(&options).await;
         }
@@ -52,14 +53,14 @@ impl Call<'_> {
         if deleted.gone && !with_object {
             return Ok(respond::object(StatusCode::OK, &deleted.to_status(info), style));
         }
-        self.one(StatusCode::OK, &deleted.object)
+        self.one(if deleted.gone { StatusCode::OK } else { pending_code }, &deleted.object)
     }
 
     pub(super) async fn delete_collection(&self, body: Body) -> ApiResult<Response<Body>> {
         self.context.negotiate(true)?;
         let mut request = self.context.write_request()?;
         let body = self.read_body(body).await?;
-        let (options, is_unsafe) = delete_options(self.context, &body)?;
+        let Deletion { options, is_unsafe, .. } = delete_options(self.context, &body)?;
         if is_unsafe {
             let mut causes = Causes::new();
             causes.invalid(
@@ -85,12 +86,20 @@ impl Call<'_> {
     }
 }
 
-/// DeleteOptions from the body (with or without a kind), or from the query; and whether they are for an object that
-/// cannot be read.
+struct Deletion {
+    options: DeleteOptions,
+    /// It is for an object that cannot be read.
+    is_unsafe: bool,
+    /// The status code if the object remains. Only clients that send `orphanDependents: false` expect a 202.
+    pending_code: StatusCode,
+}
+
+/// DeleteOptions from the body (with or without a kind), or from the query.
 ///
 /// # Errors
 /// 400 for options that cannot be read.
-pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<(DeleteOptions, bool)> {
+fn delete_options(context: &Context, body: &[u8]) -> ApiResult<Deletion> {
+    let mut cascades = context.query.find("orphanDependents").is_some() && !context.query.flag("orphanDependents");
     let mut is_unsafe = context.query.flag(UNSAFE_DELETE_OPTION);
     let mut options = if body.iter().all(u8::is_ascii_whitespace) {
         DeleteOptions::default()
@@ -103,6 +112,7 @@ pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<(Delet
         }
         schema::check_fields(&gvk, &mut decoded.object, &[], FieldValidation::Ignore)?;
         is_unsafe |= decoded.object[UNSAFE_DELETE_OPTION] == true;
+        cascades |= decoded.object["orphanDependents"] == false;
         DeleteOptions::from_value(&decoded.object)?
     };
     let query = &context.query;
@@ -118,7 +128,7 @@ pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<(Delet
         };
     }
     options.dry_run |= options::is_dry_run(query);
-    Ok((options, is_unsafe))
+    Ok(Deletion { options, is_unsafe, pending_code: if cascades { StatusCode::ACCEPTED } else { StatusCode::OK } })
 }
 
 /// Reads the deleteOptions inside an Eviction.

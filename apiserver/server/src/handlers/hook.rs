@@ -18,7 +18,7 @@ use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_storage::Phase;
 use serde_json::{json, Value};
 
-use super::Call;
+use super::{owners, Call};
 use crate::{
     allocate::ServiceAllocation,
     webhook::{AdmissionInput, Rounds, Versions},
@@ -261,6 +261,7 @@ impl WriteHook for Hook<'_> {
                 break;
             }
         }
+        owners::dedup_admitted(object).into_iter().for_each(|warning| notes.warn(warning));
         // The notes of an earlier attempt, which lost its compare-and-set, are replaced.
         *self.call.notes() = notes;
         // An allocation is kept under its Service's name, so it waits for a name that is still to be generated.

@@ -11,6 +11,7 @@ mod hook;
 mod log;
 mod migration;
 mod notes;
+mod owners;
 mod patch;
 mod perturbed;
 mod pod_actions;

@@ -58,9 +58,11 @@ impl Call<'_> {
     pub(super) async fn bind(&self, body: Body) -> ApiResult<Response<Body>> {
         let request = self.context.write_request()?;
         let body = self.read_body(body).await?;
-        let (mut body, _) = decode::object(self.context, &body, &GroupVersionKind::new("", "v1", "Binding").into())?;
+        let (mut body, warnings) =
+            decode::object(self.context, &body, &GroupVersionKind::new("", "v1", "Binding").into())?;
         let hook = Hook::new(self, request.dry_run);
         hook.mutate(Operation::Create, &mut body, None).await?;
+        self.warn(warnings);
         // The pod is named by the path of `pods/binding`, and by the object at `bindings`.
         let name = if self.name().is_empty() { meta::name(&body) } else { self.name() };
         binding::validate(&body, name)?;
@@ -108,10 +110,11 @@ impl Call<'_> {
         let mut request = self.context.write_request()?;
         let body = self.read_body(body).await?;
         let gvk = GroupVersionKind::new("policy", "v1", "Eviction");
-        let (mut body, _) = decode::object_of(self.context, &body, &gvk.into(), Some("policy/v1beta1"))?;
+        let (mut body, warnings) = decode::object_of(self.context, &body, &gvk.into(), Some("policy/v1beta1"))?;
         request.dry_run |= eviction_options(&body["deleteOptions"])?.dry_run;
         let hook = Hook::new(self, request.dry_run);
         hook.mutate(Operation::Create, &mut body, None).await?;
+        self.warn(warnings);
         let mut options = eviction_options(eviction::validate(&body, self.name())?)?;
         hook.validate(Operation::Create, Some(&body), None).await?;
         let free = self.spend_budget(request.dry_run).await?;

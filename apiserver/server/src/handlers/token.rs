@@ -1,5 +1,5 @@
 use http::{Response, StatusCode};
-use keelstone_access::authn::TokenRequestInput;
+use keelstone_access::authn::{TokenIssuer, TokenRequestInput};
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::{GroupKind, GroupResource, GroupVersionKind},
@@ -32,6 +32,7 @@ impl Call<'_> {
         );
         let account = account?;
         check_uid(&request, account.kept_value())?;
+        TokenIssuer::expiration_s(&request)?;
         // A node gets tokens for the pods that are bound to it, and for no others.
         hook.validate(Operation::Create, Some(&request), None).await?;
         let bound = bound?;

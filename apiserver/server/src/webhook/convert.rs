@@ -116,6 +116,8 @@ fn take_over(original: &Value, mut converted: Value, api_version: &str) -> Resul
     for field in ["labels", "annotations"] {
         match given.get(field) {
             None | Some(Value::Null) => drop(metadata.remove(field)),
+            // The server validates the client's own values, and names their field.
+            unchanged if unchanged == metadata.get(field) => {}
             Some(Value::Object(map)) => {
                 check_texts(field, map)?;
                 metadata.insert(field.into(), map.clone().into());

@@ -1,6 +1,6 @@
 //! The rules of tolerations, topology spread and scheduling gates.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
@@ -13,12 +13,14 @@ pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     for (index, value) in items(spec, "tolerations").iter().enumerate() {
         toleration(value, &format!("{path}.tolerations[{index}]"), causes);
     }
-    let mut seen = BTreeSet::new();
-    for (index, value) in items(spec, "topologySpreadConstraints").iter().enumerate() {
+    let constraints = items(spec, "topologySpreadConstraints");
+    let key = |value| (text(value, "topologyKey"), text(value, "whenUnsatisfiable"));
+    let last: BTreeMap<_, usize> = constraints.iter().map(key).zip(0..).collect();
+    for (index, value) in constraints.iter().enumerate() {
         let path = format!("{path}.topologySpreadConstraints[{index}]");
         spread(value, &path, causes);
-        let key = (text(value, "topologyKey"), text(value, "whenUnsatisfiable"));
-        if !seen.insert(key) {
+        let key = key(value);
+        if last.get(&key) != Some(&index) {
             let detail = format!("{{{}, {}}}", key.0, key.1);
             check::duplicate(causes, &format!("{path}.{{topologyKey, whenUnsatisfiable}}"), &detail);
         }
