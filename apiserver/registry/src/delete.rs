@@ -174,11 +174,14 @@ impl Step<'_> {
         }
     }
 
-    /// The garbage collector does not watch Events, so it would never remove its finalizer from one.
-    fn policy(&self) -> Option<Propagation> {
+    /// The client's policy, or the kind's unless an earlier one still holds.
+    fn policy(&self, object: &Value) -> Option<Propagation> {
+        let decided = meta::finalizers(object).iter().any(|finalizer| [ORPHAN, FOREGROUND].contains(finalizer));
+        let default = (!decided && self.store.resource.orphans_dependents()).then_some(Propagation::Orphan);
+        // The garbage collector does not watch Events, so it would never remove its finalizer from one.
         let info = self.store.info();
         let is_event = info.plural == "events" && ["", "events.k8s.io"].contains(&info.group);
-        self.options.propagation_policy.filter(|_| !is_event)
+        self.options.propagation_policy.or(default).filter(|_| !is_event)
     }
 
     /// The grace period that the client asks for. A negative one counts as the shortest possible.
@@ -192,9 +195,9 @@ impl Step<'_> {
             return Verdict::Keep;
         }
         let left = meta::deletion_grace_period_s(current).unwrap_or(0);
-        if left == 0 && self.policy().is_some() {
+        if left == 0 && self.policy(current).is_some() {
             let mut object = current.clone();
-            set_finalizers(&mut object, self.policy());
+            set_finalizers(&mut object, self.policy(current));
             return match self.is_held(&object) {
                 true if object == *current => Verdict::Keep,
                 true => self.write(object),
@@ -205,7 +208,7 @@ impl Step<'_> {
             return if left == 0 && !self.is_held(current) { Verdict::Delete } else { Verdict::Keep };
         };
         let mut object = current.clone();
-        set_finalizers(&mut object, self.policy());
+        set_finalizers(&mut object, self.policy(current));
         if wanted == 0 && !self.is_held(&object) {
             meta::set_deletion_grace_period_s(&mut object, Some(0));
             self.last = Some(object);
@@ -222,9 +225,7 @@ impl Step<'_> {
 
     fn begin(&mut self, current: &Value) -> Verdict {
         let mut object = current.clone();
-        let decided = meta::finalizers(&object).iter().any(|finalizer| [ORPHAN, FOREGROUND].contains(finalizer));
-        let default = (!decided && self.store.resource.orphans_dependents()).then_some(Propagation::Orphan);
-        set_finalizers(&mut object, self.policy().or(default));
+        set_finalizers(&mut object, self.policy(current));
         let own_grace_s = self.store.resource.grace_period_s(&object, self.requested_s());
         let grace_s = own_grace_s.unwrap_or(0).clamp(0, GRACE_PERIOD_S_MAX);
         let is_gone = grace_s == 0 && !self.is_held(&object);

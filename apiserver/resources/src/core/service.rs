@@ -153,7 +153,9 @@ fn drop_unused(spec: &mut Value, old: &Value) {
         drop_same(spec, "externalTrafficPolicy");
     }
     if kind == "ExternalName" && old_kind != kind {
-        if check::same(at(spec, "clusterIP"), at(old_spec, "clusterIP")) {
+        let is_same = |key| check::same(at(spec, key), at(old_spec, key));
+        // A client that knows only `clusterIP` clears the list with it.
+        if is_same("clusterIP") || is_empty(spec, "clusterIP") && is_same("clusterIPs") {
             ["clusterIP", "clusterIPs", "internalTrafficPolicy"].iter().for_each(|key| remove(spec, key));
         }
         drop_same(spec, "ipFamilies");

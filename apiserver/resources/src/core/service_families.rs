@@ -23,6 +23,12 @@ const LISTS: [(&str, &str, &str); 2] =
 /// ExternalName. Returns what cannot be had.
 pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) -> Causes {
     let mut causes = Causes::new();
+    if let [first, second] = items(spec, FAMILIES) {
+        if first == second {
+            check::duplicate(&mut causes, "spec.ipFamilies[1]", second.as_str().unwrap_or_default());
+            return causes;
+        }
+    }
     if let Some(old) = old {
         carry_over(spec, old);
         // A Service stays as it is when the cluster gains or loses a family.
@@ -52,10 +58,10 @@ pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) ->
 /// An update keeps the fields that it leaves out. A client that knows only `clusterIP` changes the list with it.
 fn carry_over(spec: &mut Value, old: &Value) {
     // Such a Service's families were chosen for the kind of Service that it was.
-    let keys = if is_unmanaged(old) && !is_empty(spec, "selector") {
-        &["clusterIP"][..]
-    } else {
-        &["clusterIP", POLICY, FAMILIES]
+    let keys = match is_unmanaged(old) && !is_empty(spec, "selector") {
+        true if text(old, POLICY) == REQUIRE => &["clusterIP"][..],
+        true => &["clusterIP", POLICY],
+        false => &["clusterIP", POLICY, FAMILIES],
     };
     for key in keys.iter().chain(&[ADDRESSES]) {
         if is_empty(spec, key) {
