@@ -41,7 +41,7 @@ static COLUMNS: &[Column] = &[
 const UNSET: &str = "<unset>";
 
 fn shown(list: &[String]) -> Value {
-    if list.is_empty() {
+    if list.is_empty() || list == [""] {
         UNSET.into()
     } else {
         columns::at_most_three(list).into()
@@ -269,5 +269,6 @@ mod tests {
             "endpoints": [{"addresses": ["10.0.0.1"]}, {"addresses": ["10.0.0.2"]}]});
         assert_eq!(cells(&EndpointSlices, &object, 0), ["a", "IPv4", "80,*,a", "10.0.0.1,10.0.0.2", "<unknown>"]);
         assert_eq!(cells(&EndpointSlices, &json!({}), 0)[2..4], ["<unset>", "<unset>"]);
+        assert_eq!(cells(&EndpointSlices, &json!({"ports": [{"name": ""}]}), 0)[2], "<unset>");
     }
 }
