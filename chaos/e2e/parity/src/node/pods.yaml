@@ -205,6 +205,7 @@ step:
                     imagePullPolicy!: Never
                     command!: {all: [/bin/busybox, sh, -c, *script, debug, "8004"]}
                     targetContainerName: a
-          - {subresource!: resize, patch!: {spec!: {resources!: {limits!: {any: [{cpu!: 300m}, {memory!: {any: [224Mi, 320Mi]}}]}}}}}
+          # A kubelet lowers a memory limit only if it knows the usage, which it cannot read here.
+          - {subresource!: resize, patch!: {spec!: {resources!: {limits!: {cpu!: 300m}}}}}
 
 last: {any: [delete, delete, {patch!: {spec!: {activeDeadlineSeconds!: 1}}}]}

@@ -136,8 +136,12 @@ impl<'a> Run<'a> {
                 pods.patch_subresource::<Value>(POD, "resize", &patch, &options).await.map(drop)
             }
             Step::Patch(patch) => pods.patch(POD, &Patch::Merge(patch.clone()), &options).await.map(drop),
-            // A kubelet applies only a part of such a resize.
-            Step::PatchPart { subresource, .. } if subresource == "resize" && !state.is_initialized() => Ok(()),
+            // A kubelet does not complete such a resize.
+            Step::PatchPart { subresource, .. }
+                if subresource == "resize" && state.pod["status"]["phase"] != "Running" =>
+            {
+                Ok(())
+            }
             Step::PatchPart { subresource, patch } => {
                 let patch = Patch::Strategic(patch.clone());
                 pods.patch_subresource::<Value>(POD, subresource, &patch, &options).await.map(drop)

@@ -121,10 +121,6 @@ impl State {
         items(&self.pod["status"]["conditions"]).any(is_lost) || self.events.contains("Normal SandboxChanged")
     }
 
-    pub fn is_initialized(&self) -> bool {
-        items(&self.pod["status"]["conditions"]).any(|one| one["type"] == "Initialized" && one["status"] == "True")
-    }
-
     pub fn is_rejected(&self) -> bool {
         self.has_ended() && self.containers().next().is_none()
     }
