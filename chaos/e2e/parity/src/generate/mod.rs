@@ -113,7 +113,7 @@ mod tests {
         let (mut kinds, mut titles) = (BTreeSet::new(), BTreeSet::new());
         for seed in 0..800 {
             let made = program(seed);
-            assert!(seed > 20 || made == program(seed));
+            assert_eq!(made, program(seed));
             for case in made.script("n").cases {
                 case.asked(&BTreeMap::new()).unwrap();
             }
