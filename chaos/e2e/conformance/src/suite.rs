@@ -36,14 +36,20 @@ pub struct Suite {
     /// More flags of the tests.
     flags: Vec<String>,
     interrupted: Cell<bool>,
+    /// Two runs in one directory would read each other's verdicts.
+    _lock: File,
 }
 
 impl Suite {
     pub fn new(programs: &Path, report: &Path, kubeconfig: PathBuf, home: &Path) -> Outcome<Self> {
         std::fs::create_dir_all(report.join("failed"))?;
         let (report, interrupted) = (report.canonicalize()?, Cell::new(false));
-        let suite =
-            Self { programs: programs.into(), report, kubeconfig, home: home.into(), flags: Vec::new(), interrupted };
+        let _lock = File::open(&report)?;
+        _lock.try_lock().map_err(|error| {
+            Failure::impossible(format!("cannot lock {} ({error}): wait for the run that uses it", report.display()))
+        })?;
+        let (programs, home) = (programs.into(), home.into());
+        let suite = Self { programs, report, kubeconfig, home, flags: Vec::new(), interrupted, _lock };
         File::create(suite.log())?;
         Ok(suite)
     }
@@ -244,6 +250,16 @@ mod tests {
         assert_eq!(said[1], ("[sig-node] Pods when run".into(), Some(Verdict::Passed)));
         assert_eq!(said[2], ("a b".into(), Some(Verdict::Failed("it took".into()))));
         assert_eq!([&said[3].1, &said[4].1], [&None, &Some(Verdict::Skipped("needs a cloud".into()))]);
+    }
+
+    #[test]
+    fn two_runs_do_not_share_a_report() {
+        let dir = tempfile::tempdir().unwrap();
+        let suite = || Suite::new(dir.path(), dir.path(), PathBuf::new(), dir.path());
+        let first = suite().unwrap();
+        assert!(suite().is_err_and(|failure| failure.text().contains("wait for the run")));
+        drop(first);
+        assert!(suite().is_ok());
     }
 
     #[test]
