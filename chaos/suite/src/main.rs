@@ -35,5 +35,6 @@ mod writer;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    keelstone_programs::bundle::extend_path();
     commands::main()
 }

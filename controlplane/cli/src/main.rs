@@ -25,6 +25,7 @@ mod status;
 mod version;
 
 use clap::{FromArgMatches, Parser};
+use keelstone_agent::containerd::without_cgroups;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::{
@@ -48,11 +49,17 @@ fn main() {
 /// Runs the command, and returns its exit code.
 fn dispatch() -> u8 {
     keelstone_env::private::begin();
+    keelstone_programs::bundle::extend_path();
     let mut arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let program = arguments.next().unwrap_or_default();
     // Links of these names stand in for other programs in unit files, scripts and test beds.
     match program.rsplit('/').next() {
         Some("etcd") => return etcd::run(&arguments.collect::<Vec<_>>()),
+        Some(without_cgroups::RUNC) => {
+            let Err(error) = without_cgroups::runc(&arguments.collect::<Vec<_>>());
+            eprintln!("{program}: {error}");
+            return 1;
+        }
         Some(envtest::APISERVER) => {
             begin_log();
             return exit_code(serve(envtest::run_apiserver()), &config::Flags::default());

@@ -9,6 +9,7 @@ use std::{
 
 use keelstone_env::{ClientTls, Env, TlsConnector};
 use keelstone_lifecycle::pki::Pki;
+use keelstone_programs::bundle;
 use keelstone_status::shell_word;
 use serde_json::Value;
 
@@ -119,14 +120,15 @@ impl Cluster {
             );
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
-        println!("\n{}", how_to_get_kubectl(&path, &self.dir.join("bin")));
+        let provided = bundle::find(bundle::CLIENTS).unwrap_or(self.dir.join("bin"));
+        println!("\n{}", how_to_get_kubectl(&path, &provided));
         let [kubeconfig, program, dir] =
             [&self.kubeconfig_path(), &self.program, &self.dir].map(|path| shell_word(&path.to_string_lossy()));
         println!("  export KUBECONFIG={kubeconfig}\n  kubectl get nodes\n  {program} dashboard\n  {program} logs --dir {dir}");
     }
 }
 
-/// The first lines of the instructions. `make up` puts a kubectl into `provided` if there is none on `path`.
+/// The first lines of the instructions. `provided` may have a kubectl from the bundle or from `make up`.
 fn how_to_get_kubectl(path: &OsStr, provided: &Path) -> String {
     let has_kubectl = |directory: &Path| directory.join("kubectl").is_file();
     if std::env::split_paths(path).any(|directory| has_kubectl(&directory)) {

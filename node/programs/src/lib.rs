@@ -1,5 +1,7 @@
-//! Runs the programs that change the kernel's network: `ip`, `nft`, `nsenter`.
+//! Finds and runs other programs, such as `ip`, `nft` and `containerd`.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it starts processes
+
+pub mod bundle;
 
 use std::{
     io::{self, Write},

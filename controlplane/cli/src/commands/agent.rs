@@ -66,7 +66,7 @@ pub struct AgentArguments {
     #[arg(long, default_value = "cri", help_heading = heading::RUNTIME)]
     runtime: String,
     /// The socket of the CRI runtime.
-    #[arg(long, default_value = "/run/containerd/containerd.sock", help_heading = heading::RUNTIME)]
+    #[arg(long, default_value = crate::host::RUNTIME_SOCKET, help_heading = heading::RUNTIME)]
     runtime_socket: PathBuf,
     /// The parent cgroup of the node's pods, for `cri`. Nodes that share a machine need one each.
     #[arg(long, default_value = "", help_heading = heading::RUNTIME)]

@@ -1,6 +1,7 @@
 //! The machine on which a master or a worker is installed: its units, its network and its pods, for `preflight` and
 //! `reset`.
 
+pub mod bundled_runtime;
 pub mod containerd;
 pub mod network;
 pub mod pods;
@@ -43,6 +44,7 @@ pub const INGRESS_UNIT: &str = "keelstone-ingress.service";
 pub const KUBEADM_UNIT: &str = "keelstone-kubeadm.service";
 pub const PODS_UNIT: &str = "keelstone-pods.service";
 pub const RUNTIME_UNIT: &str = "containerd.service";
+pub const RUNTIME_SOCKET: &str = "/run/containerd/containerd.sock";
 
 /// The CNI configuration of a worker's pods, the network that it names, and that network's bridge.
 pub const POD_NETWORK: &str = "10-keelstone.conflist";

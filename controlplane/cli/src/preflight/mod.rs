@@ -112,6 +112,9 @@ pub async fn check(services: &[Service], options: &Options) -> Result<Option<Pat
 /// What must happen before containerd can be judged. If it cannot be started, the checks say so.
 fn prepare_runtime(agent: &Service, images: Option<&Path>) -> Result<(), Failure> {
     let socket = agent.value("runtime-socket");
+    if socket == host::RUNTIME_SOCKET && !Path::new(&socket).exists() {
+        host::bundled_runtime::install()?;
+    }
     if !Path::new(&socket).exists() && host::systemctl(&["start", host::RUNTIME_UNIT]).is_ok() {
         println!("started {}", host::RUNTIME_UNIT);
     }

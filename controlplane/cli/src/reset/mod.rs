@@ -120,6 +120,12 @@ fn stop_units() -> Result<(), Failure> {
 }
 
 fn remove_units() -> Result<(), Failure> {
+    if host::bundled_runtime::is_installed() {
+        println!("stopping {}", host::RUNTIME_UNIT);
+        host::systemctl(&["stop", host::RUNTIME_UNIT])?;
+        remove_file(Path::new(host::bundled_runtime::CONFIG))?;
+        remove_file(&host::bundled_runtime::unit_file())?;
+    }
     for unit in UNITS {
         let file = Path::new(host::UNIT_DIR).join(unit);
         folders::remove(&file.with_extension("service.d"))?;

@@ -65,6 +65,10 @@ pub async fn remove_workers(bridge: &str) -> Result<(), Failure> {
         keelstone_proxy::clean_up().await?;
     }
     remove_tables(&TABLES)?;
+    if host::bundled_runtime::is_installed() {
+        // Without iptables, the bundled portmap plugin keeps host ports in this table.
+        remove_tables(&["cni_hostport"])?;
+    }
     for program in ["iptables", "ip6tables"].into_iter().filter(|program| host::has_program(program)) {
         // It fails on a kernel without this family.
         let changes = iptables::removal(&run(&format!("{program}-save"), &[], "").unwrap_or_default());

@@ -7,6 +7,7 @@ use std::{
     process::Command,
 };
 
+use keelstone_programs::bundle;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
@@ -14,10 +15,15 @@ use super::SANDBOX_IMAGE;
 
 /// The name of the busybox image.
 pub const BUSYBOX_IMAGE: &str = "keelstone.local/busybox:1";
-/// The program of both images, of the package busybox-static.
-pub const BUSYBOX: &str = "/bin/busybox";
+/// The program of both images, at its path in the package busybox-static.
+const BUSYBOX: &str = "/bin/busybox";
 /// Waits for ever, and for the children that a shared PID namespace leaves to its first process.
 const PAUSE: &str = "while :; do /bin/busybox sleep 2147483647 & wait; done";
+
+/// The bundled one comes first, because the machine's may need shared libraries.
+pub fn busybox() -> PathBuf {
+    bundle::find(bundle::BUSYBOX).unwrap_or(BUSYBOX.into())
+}
 
 /// Where a cluster has archives of images.
 fn folder(cluster_dir: &Path) -> PathBuf {
@@ -28,9 +34,11 @@ fn folder(cluster_dir: &Path) -> PathBuf {
 pub fn write_all(cluster_dir: &Path) -> io::Result<()> {
     let dir = folder(cluster_dir);
     fs::create_dir_all(&dir)?;
-    let busybox = fs::read(BUSYBOX)
-        .map_err(|e| io::Error::new(e.kind(), format!("{BUSYBOX}: {e} (it is in the package busybox-static)")))?;
-    let output = Command::new(BUSYBOX).arg("--list").output()?;
+    let program = busybox();
+    let busybox = fs::read(&program).map_err(|e| {
+        io::Error::new(e.kind(), format!("{}: {e} (it is in the package busybox-static)", program.display()))
+    })?;
+    let output = Command::new(program).arg("--list").output()?;
     let applets: Vec<String> = String::from_utf8_lossy(&output.stdout).split_whitespace().map(str::to_owned).collect();
     let pause = [BUSYBOX, "sh", "-c", PAUSE];
     for (name, file, command, applets) in [

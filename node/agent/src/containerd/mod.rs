@@ -4,6 +4,7 @@
 
 mod image;
 mod sweep;
+pub mod without_cgroups;
 
 use std::{
     fs, io,
@@ -13,6 +14,7 @@ use std::{
 };
 
 pub use image::BUSYBOX_IMAGE;
+use keelstone_programs::bundle;
 pub use sweep::{clean, end_containers};
 
 pub use crate::mounts::below as mounts_below;
@@ -20,7 +22,6 @@ pub use crate::mounts::below as mounts_below;
 /// The image of a pod's sandbox.
 pub const SANDBOX_IMAGE: &str = "keelstone.local/pause:1";
 
-const CNI_BIN: &str = "/usr/lib/cni";
 /// Where operators say which server containerd asks for a registry, as for any containerd of the machine.
 const REGISTRIES: &str = "/etc/containerd/certs.d";
 const START_WAIT: Duration = Duration::from_secs(20);
@@ -44,13 +45,22 @@ pub fn installed() -> Result<(), String> {
             return Err(format!("{program} is not installed"));
         }
     }
-    if !Path::new(CNI_BIN).join("bridge").exists() {
+    if !cni_plugins().join("bridge").exists() {
         return Err("the CNI plugins are not installed".into());
     }
-    if !Path::new(image::BUSYBOX).exists() {
+    if !image::busybox().exists() {
         return Err("busybox-static is not installed".into());
     }
     Ok(())
+}
+
+fn cni_plugins() -> PathBuf {
+    bundle::find(bundle::CNI).unwrap_or("/usr/lib/cni".into())
+}
+
+/// A path as a TOML string, whose escapes include JSON's.
+fn quoted(path: &Path) -> String {
+    serde_json::Value::from(path.to_string_lossy()).to_string()
 }
 
 /// A name that is the same for the same cluster folder: FNV-1a. Interfaces and cgroups are named by it, so
@@ -113,7 +123,8 @@ impl Containerd {
         Self { pod_cidr_ipv6, ..self }
     }
 
-    /// Without cgroups, which an ordinary user cannot create, containers have no limits.
+    /// Without cgroups, which an ordinary user cannot create, containers have no limits. This program must then
+    /// also serve as [`without_cgroups::RUNC`].
     #[must_use]
     pub fn with_cgroups(self, has_cgroups: bool) -> Self {
         Self { has_cgroups, ..self }
@@ -165,15 +176,26 @@ impl Containerd {
         fs::write(&part, serde_json::to_string_pretty(&network)?)?;
         fs::rename(part, cni.join("10-keelstone.conflist"))?;
         let config = self.dir.join("config.toml");
-        fs::write(&config, self.config(&cni))?;
+        fs::write(&config, self.config(&cni, &self.prepare_runc()?))?;
         Ok(vec!["--config".into(), config.display().to_string(), "--log-level".into(), "warn".into()])
     }
 
-    fn config(&self, cni: &Path) -> String {
+    fn prepare_runc(&self) -> io::Result<PathBuf> {
+        if self.has_cgroups {
+            return Ok("runc".into());
+        }
+        // In one step, because containerd may be running.
+        let (part, link) = (self.dir.join("runc.part"), self.dir.join(without_cgroups::RUNC));
+        let _ = fs::remove_file(&part);
+        std::os::unix::fs::symlink(std::env::current_exe()?, &part)?;
+        fs::rename(part, &link).map(|()| link)
+    }
+
+    fn config(&self, cni: &Path, runc: &Path) -> String {
         format!(
             r#"version = 2
-root = "{root}"
-state = "{state}"
+root = {root}
+state = {state}
 disabled_plugins = [
   "io.containerd.internal.v1.opt",
   "io.containerd.snapshotter.v1.aufs",
@@ -182,7 +204,7 @@ disabled_plugins = [
   "io.containerd.snapshotter.v1.zfs",
 ]
 [grpc]
-  address = "{socket}"
+  address = {socket}
 # containerd 2 turns it on, with one socket for the whole machine: of two that start at once, one would exit.
 [plugins."io.containerd.nri.v1.nri"]
   disable = true
@@ -197,8 +219,8 @@ disabled_plugins = [
   # Else they stay behind when the worker is lost.
   netns_mounts_under_state_dir = true
   [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "{CNI_BIN}"
-    conf_dir = "{cni}"
+    bin_dir = {plugins}
+    conf_dir = {cni}
   [plugins."io.containerd.grpc.v1.cri".registry]
     config_path = "{REGISTRIES}"
   [plugins."io.containerd.grpc.v1.cri".containerd]
@@ -207,11 +229,14 @@ disabled_plugins = [
       runtime_type = "io.containerd.runc.v2"
       [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
         SystemdCgroup = false
+        BinaryName = {runc}
 "#,
-            root = self.dir.join("root").display(),
-            state = self.run_dir().join("state").display(),
-            socket = self.socket().display(),
-            cni = cni.display(),
+            root = quoted(&self.dir.join("root")),
+            state = quoted(&self.run_dir().join("state")),
+            socket = quoted(&self.socket()),
+            cni = quoted(cni),
+            plugins = quoted(&cni_plugins()),
+            runc = quoted(runc),
             lacks_cgroups = !self.has_cgroups,
         )
     }
@@ -253,7 +278,9 @@ disabled_plugins = [
         if lines.next() == Some(&version) && lines.all(|name| noted(listed, name)) {
             return Ok(());
         }
-        let said = self.ctr(&["images", "import", &archive.display().to_string()])?;
+        // Without this flag, which ctr 1.6 lacks, ctr 2 does not print the images' full names.
+        let local = self.ctr(&["images", "import", "--help"])?.contains("--local").then_some("--local");
+        let said = self.ctr(&[&["images", "import"], local.as_slice(), &[&archive.to_string_lossy()]].concat())?;
         let names = imported(&said);
         for name in &names {
             self.until(|| match noted(&self.ctr(&["images", "ls"])?, name) {
