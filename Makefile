@@ -94,7 +94,7 @@ down:
 ## Run all checks that CI runs, and list the skipped ones
 ## Options: COMPLETE=1 (fail instead of skipping)
 test: deps build lint-code build-tests
-	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python lint-web site)
+	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python lint-shell lint-web site)
 
 ## Find the code, settings and tests of a behavior: WORD='some words'
 where:
@@ -115,6 +115,15 @@ PACKED = $(or $(PROGRAM),$(CARGO_TARGET_DIR)/release/keelstone)
 package: $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package
 	@$(SCRIPTS)/package $(PACKED) $(CARGO_TARGET_DIR)/package
+
+ARCHITECTURES ?= amd64 arm64
+DIST ?= $(CARGO_TARGET_DIR)/downloads
+
+## Build the downloads: archives, packages and images (Go, micromamba)
+## Options: ARCHITECTURES="amd64 arm64" DIST=directory
+dist: deps-build
+	@$(SCRIPTS)/deps dist
+	@set -e; for architecture in $(ARCHITECTURES); do sim-tests/xtask/dist/build $$architecture $(DIST); done
 
 ## Build everything, including the tests
 build: deps-build
@@ -169,7 +178,7 @@ csi-images: deps-build deps-run
 
 ## List the most common targets
 help:
-	@$(HELP) short 'Local cluster: up demo down' 'Build: build release package deps site' \
+	@$(HELP) short 'Local cluster: up demo down' 'Build: build release package dist deps site' \
 		'Develop: test unit lint fmt where audit' 'Longer checks: nightly sim model chaos conformance e2e bench'
 
 ## List all targets with their options
@@ -182,14 +191,17 @@ help-all:
 fmt:
 	cargo fmt --all
 
-## Run rustfmt, clippy, `deny`, `doc`, and the Python and JavaScript linters
-lint: lint-code lint-python lint-web doc
+## Run rustfmt, clippy, `deny`, `doc`, and the linters of the other languages
+lint: lint-code lint-python lint-shell lint-web doc
 
 # Debian's programs, so that all get the same verdict.
 lint-python:
 	@$(SCRIPTS)/deps python
-	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,etcd,guide,monitoring}
-	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,etcd,guide,monitoring}
+	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,etcd,guide,monitoring} sim-tests/xtask/dist
+	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,etcd,guide,monitoring} sim-tests/xtask/dist
+
+lint-shell: deps-test
+	shellcheck --external-sources $(SCRIPTS)/package $$(grep -rlE '^#(!.*sh$$| shellcheck shell)' sim-tests/xtask/dist chaos/e2e/dist)
 
 WEB := controlplane/dashboard
 
@@ -371,6 +383,12 @@ e2e-machines: build-e2e deps-run $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package machines
 	@$(call programs,keelstone-chaos)
 	@chaos/e2e/machines/run $(PACKED) $(BIN)/keelstone-chaos $(DIR)/machines $(DRIVERS)
+
+## Test the downloads on a VM, an old glibc and emulated arm64 (root, Go)
+## Options: PARTS="files arm64 image rootless machine"
+e2e-dist: deps dist build-chaos
+	@$(SCRIPTS)/deps machines rootless
+	@chaos/e2e/dist/run $(DIST) $(DIR)/dist $(PARTS)
 
 ## Stop the virtual machines that KEEP=1 left running
 e2e-machines-down:

@@ -30,7 +30,7 @@ var ctx = context.Background()
 
 func main() {
 	runtimelog.SetLogger(logr.Discard())
-	if os.Args[1] == "bench" {
+	if len(os.Args) > 1 && os.Args[1] == "bench" {
 		bench(os.Args[2:])
 		return
 	}

@@ -6,7 +6,8 @@
 #   image NAMES ENTRYPOINT COMMAND LAYER...     makes an image under each of the names (words); the others are JSON lists
 #   archive FILE                                writes all images as one OCI archive
 #
-# `RUN_AS=65532 image ...` names the image's user.
+# `RUN_AS=65532 image ...` names the image's user. VARIABLES and SETTINGS add JSON items to its environment and
+# members to its configuration.
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -22,6 +23,15 @@ Dir::Cache::archives "$work/debs";
 APT::Install-Recommends "false";
 APT::Sandbox::User "root";
 CONF
+
+image_architecture=$(dpkg --print-architecture)
+# From now on, packages and images are for this architecture. Fetches the current package lists.
+for_architecture() {
+    image_architecture=$1
+    printf '%s\n' "APT::Architecture \"$1\";" "APT::Architectures \"$1\";" "Dir::State::lists \"$work/lists\";" \
+        "Dir::Cache \"$work\";" >>apt.conf
+    apt-get update -qq >&2
+}
 
 # Unpacks packages, and those that they need and no layer below has, into a folder. What a package does when it is
 # installed is to be done by hand.
@@ -79,8 +89,8 @@ image() {
         ids+=("$(grep -o '"sha256:[0-9a-f]*"' <<<"${layers[$layer]}")")
     done
     cat >config.json <<JSON
-{"architecture": "$(dpkg --print-architecture)", "os": "linux",
- "config": {"Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
+{"architecture": "$image_architecture", "os": "linux",
+ "config": {"Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"${VARIABLES:+, $VARIABLES}],${SETTINGS:+ $SETTINGS,}
             ${RUN_AS:+\"User\": \"$RUN_AS\", }"Entrypoint": $entrypoint, "Cmd": $command},
  "rootfs": {"type": "layers", "diff_ids": [$(joined "${ids[@]}")]}}
 JSON
