@@ -20,6 +20,7 @@ mod tests;
 pub use configuration::merge_configuration;
 pub use fields::{Element, FieldSet};
 pub use reach::keeps_metadata;
+#[allow(deprecated)]
 pub use scale::{scale_owners, scale_owners_by_version, settle_scale, settle_scale_by_version};
 pub use versions::Versions;
 
@@ -108,7 +109,7 @@ impl<'a> Writer<'a> {
             let fields = self.reached(compare(node, &zeros::as_go(schema, json!({})), &stored).written);
             entries.push(Entry { manager: BEFORE_FIRST_APPLY.into(), fields, ..self.entry(false) });
         }
-        entries.retain(|entry| self.can_read(&entry.api_version));
+        let mut forgotten = entries.extract_if(.., |entry| !self.can_read(&entry.api_version)).collect();
         self.adapt(&mut entries);
 
         let mut mine =
@@ -139,7 +140,7 @@ impl<'a> Writer<'a> {
         managed::strip(&mut mine.fields);
         let is_repeated = last.as_ref().is_some_and(|last| last.fields == mine.fields) && after == before;
         if is_repeated || is_unchanged {
-            mine.time = last.map(|last| last.time).unwrap_or_default();
+            mine.time = last.or_else(|| take(&mut forgotten, &mine)).map(|last| last.time).unwrap_or_default();
         }
         entries.push(mine);
         managed::write(&mut after, entries);

@@ -20,12 +20,12 @@ fn owns(entry: &Entry, field: &FieldSet) -> bool {
     !entry.fields.intersection(field).is_empty()
 }
 
-/// The managedFields of an object's Scale. `replicas` is the way to the number in the object.
+#[deprecated(note = "use `scale_owners_by_version`")]
 pub fn scale_owners(object: &Value, replicas: &[&str]) -> Value {
     scale_owners_by_version(object, &|_| replicas.to_vec())
 }
 
-/// [`scale_owners`] for a kind whose versions keep the number in different places.
+/// The managedFields of an object's Scale. `replicas` gives the path of the number in each API version.
 pub fn scale_owners_by_version<'a>(object: &Value, replicas: &dyn Fn(&str) -> Vec<&'a str>) -> Value {
     let is_owner = |entry: &Entry| owns(entry, &only(&replicas(&entry.api_version)));
     let owners = managed::read(object).unwrap_or_default().into_iter().filter(is_owner);
@@ -35,12 +35,12 @@ pub fn scale_owners_by_version<'a>(object: &Value, replicas: &dyn Fn(&str) -> Ve
     scale["metadata"]["managedFields"].take()
 }
 
-/// Brings the owners that an applied Scale has into its object.
+#[deprecated(note = "use `settle_scale_by_version`")]
 pub fn settle_scale(object: &mut Value, replicas: &[&str], scale: &Value) {
     settle_scale_by_version(object, &|_| replicas.to_vec(), scale);
 }
 
-/// [`settle_scale`] for a kind whose versions keep the number in different places.
+/// Brings the owners that an applied Scale has into its object.
 pub fn settle_scale_by_version<'a>(object: &mut Value, replicas: &dyn Fn(&str) -> Vec<&'a str>, scale: &Value) {
     let (field, in_scale) = (|api_version: &str| only(&replicas(api_version)), only(&IN_SCALE));
     let api_version = meta::api_version(object).to_owned();
@@ -75,17 +75,17 @@ mod tests {
 
     #[test]
     fn who_applies_a_scale_owns_the_number() {
-        let path = ["spec", "replicas"];
+        let path = |_: &str| vec!["spec", "replicas"];
         let entry = |manager: &str, operation: &str, fields: Value| json!({"manager": manager, "operation": operation, "apiVersion": "apps/v1", "fieldsType": "FieldsV1", "fieldsV1": fields});
         let mut object = json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"replicas": 1}, "metadata": {"managedFields": [
             entry("one", "Apply", json!({"f:spec": {"f:paused": {}, "f:replicas": {}}})),
         ]}});
         let scale = |replicas: i64| json!({"apiVersion": SCALE, "kind": "Scale", "metadata": {}, "spec": {"replicas": replicas}});
         let (mut seen, schema) = (scale(1), GroupVersionKind::new("autoscaling", "v1", "Scale").into());
-        seen["metadata"]["managedFields"] = scale_owners(&object, &path);
+        seen["metadata"]["managedFields"] = scale_owners_by_version(&object, &path);
         let applied = |force| apply(&schema, Some(&seen), &scale(2), "two", force, "scale", "2026-01-01T00:00:00Z");
         assert_eq!(applied(false).unwrap_err().code, 409);
-        settle_scale(&mut object, &path, &applied(true).unwrap());
+        settle_scale_by_version(&mut object, &path, &applied(true).unwrap());
         let mut theirs = entry("two", "Apply", json!({"f:spec": {"f:replicas": {}}}));
         theirs["subresource"] = "scale".into();
         theirs["time"] = "2026-01-01T00:00:00Z".into();

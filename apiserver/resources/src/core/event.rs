@@ -133,6 +133,10 @@ impl Resource for Events {
         Some(EVENT_TTL_S)
     }
 
+    fn has_strict_finalizers(&self) -> bool {
+        false
+    }
+
     fn is_numerous(&self) -> bool {
         true
     }

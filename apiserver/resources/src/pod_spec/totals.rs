@@ -37,7 +37,8 @@ pub fn default(spec: &mut Value) {
     for (name, amount) in limits.iter().filter(|(name, _)| is_shared(name)) {
         requests.entry(name.clone()).or_insert(*amount);
     }
-    let containers = || items(spec, "containers").iter().chain(items(spec, "initContainers"));
+    let containers =
+        || ["containers", "initContainers", "ephemeralContainers"].into_iter().flat_map(|list| items(spec, list));
     for (name, request) in requests.iter().filter(|(name, _)| is_shared(name)) {
         let is_limited = containers().all(|container| at(container, "resources.limits").get(name).is_some());
         if let Some(amount) = allowed.get(name).filter(|_| is_limited) {

@@ -27,12 +27,12 @@ const DUPLICATES: &str =
     "An apply does not fail because the stored object has list items with a duplicate or missing key.";
 const PRUNING: &str =
     "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
-const STATUS_CREATES: &str = "A write to the `status` of a Service that does not exist gets a 404.";
+const STATUS_CREATES: &str = "A write to the `status` of an object that does not exist gets a 404.";
 const FINALIZERS: &str = "A write to `status` cannot add a finalizer that has no domain.";
 const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
 const METRICS: &str = "A write to an autoscaler in `autoscaling/v1` that does not change its spec keeps its metrics.";
 const ATOMIC: &str =
-    "An update that only adds an empty map or list within an atomic field does not take over that field.";
+    "An update that only writes an empty value differently, also within an atomic field, does not take over that field.";
 const INVALID_FIRST: &str = "An apply that is malformed and also conflicts gets a 400, not a 409.";
 const ONE_WARNING: &str = "A duplicate field in a JSON patch gets one warning, not two.";
 const WHOLE_KEYS: &str = "A strategic merge patch finds a list item by a merge key such as `port: 80.0`.";
@@ -118,11 +118,9 @@ pub(crate) fn explain(step: &Step, ours: &Answer, theirs: &Answer, before: &Valu
     let lacks_key = mine["metadata"]["managedFields"].to_string().contains("\"i:");
     let is_untracked = (lacks_key || is_custom(other)) && meta::managed_fields(other) == meta::managed_fields(before);
     let message = other["message"].as_str().unwrap_or_default();
-    // Only a write to `status` creates a Service without allocating its address.
-    let is_unallocated = meta::kind(other) == "Service"
-        && other["spec"]["type"] != "ExternalName"
-        && other["spec"]["clusterIP"].is_null();
-    let lacks_service = step.title.ends_with(" status") && ours.code == 404 && mine["details"]["kind"] == "services";
+    let lacks_object = step.title.ends_with(" status")
+        && ours.code == 404
+        && ["services", "validatingadmissionpolicies"].iter().any(|kind| mine["details"]["kind"] == *kind);
     let has_lost_metrics = other["apiVersion"] == "autoscaling/v1"
         && !before["spec"]["metrics"][1].is_null()
         && meta::generation(mine) == meta::generation(before);
@@ -144,6 +142,10 @@ pub(crate) fn explain(step: &Step, ours: &Answer, theirs: &Answer, before: &Valu
     let has_new_taint = meta::api_version(other) == "resource.k8s.io/v1"
         && other["spec"].to_string().contains(r#""timeAdded":"<time>""#);
     let lacks_selector = before["spec"]["clusterIP"] == "None" && before["spec"]["selector"].is_null();
+    let gets_selector = step.body.to_string().contains("selector");
+    let has_order = step.body.to_string().contains("$setElementOrder");
+    let keeps_init_containers =
+        ours.code == 200 && value("", &mine["spec"]["initContainers"]) == value("", &before["spec"]["initContainers"]);
     let has_key_twice = step.body.to_string().contains(TWICE);
     match theirs.code {
         200 if step.title.ends_with(" status") && refuses_finalizer => Some(FINALIZERS),
@@ -153,20 +155,21 @@ pub(crate) fn explain(step: &Step, ours: &Answer, theirs: &Answer, before: &Valu
         }
         200 | 201 if has_new_taint && only_in(&[owners]) => Some(TAINT_TIME),
         200 if step.title == "metadata" && found.iter().all(is_extra_annotation) => Some(METADATA),
-        422 if other["details"]["causes"].as_array().is_some_and(|all| all.iter().any(is_whole_float)) => {
+        422 if other["details"]["causes"].as_array().is_some_and(|all| all.iter().all(is_whole_float)) => {
             Some(WHOLE_REPLICAS)
         }
         202 if meta::kind(other) == "Namespace" && only_in(&["/body/metadata/finalizers"]) => Some(NAMESPACES),
         200 | 201 if found.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none()) => Some(LIFECYCLE),
         200 | 201 if has_key_twice && found.iter().all(|one| one.at.contains("/opaque/parameters")) => Some(RAW_TWICE),
-        201 if lacks_service && is_unallocated => Some(STATUS_CREATES),
-        400 | 422 | 500 if lacks_service => Some(STATUS_CREATES),
+        201 | 400 | 422 | 500 if lacks_object => Some(STATUS_CREATES),
         500 if ["no elements in any of the given", "list element types are not"]
             .iter()
             .any(|words| message.starts_with(words)) =>
         {
             Some(ORDER)
         }
+        500 if has_order && message.ends_with("but received a %!s(<nil>)") => Some(ORDER),
+        403 if message.contains("InPlacePodVerticalScalingInitContainers") && keeps_init_containers => Some(ZEROS),
         500 if message.ends_with("invalid group/version: autoscaling/v1") => Some(UNOWNED_SCALE),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
         500 if ["duplicate entries", "omits all key"].iter().any(|words| message.contains(words))
@@ -179,8 +182,15 @@ pub(crate) fn explain(step: &Step, ours: &Answer, theirs: &Answer, before: &Valu
         200 if is_unchanged && only_in(&[generation]) => Some(GENERATION),
         200 if has_lost_metrics && only_in(&[generation]) => Some(METRICS),
         200 if only_in(&[owners, generation]) && takes_unchanged(mine, other, before) => Some(ATOMIC),
-        422 if lacks_selector && other["details"]["causes"][0]["field"] == "spec.ipFamilyPolicy" => Some(SELECTOR),
-        200 if step.title == "table" && step.line.contains("/csistoragecapacities") => Some(COLUMNS),
+        422 if lacks_selector && gets_selector && other["details"]["causes"][0]["field"] == "spec.ipFamilyPolicy" => {
+            Some(SELECTOR)
+        }
+        200 if step.title == "table"
+            && step.line.contains("/csistoragecapacities")
+            && only_in(&["/body/columnDefinitions", "/body/rows"]) =>
+        {
+            Some(COLUMNS)
+        }
         409 if ours.code == 400 && is_malformed(mine["message"].as_str()?) => Some(INVALID_FIRST),
         _ => None,
     }
@@ -218,8 +228,8 @@ fn has_port_twice(answer: &Value) -> bool {
 fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
     fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
         let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
-            let is_composite = now.is_array() || now.is_object();
-            return our_fields.is_null() && is_composite && !before.is_null() && value("", now) == value("", before);
+            let can_be_nil = now.is_array() || now.is_object() || now == "";
+            return our_fields.is_null() && can_be_nil && !before.is_null() && value("", now) == value("", before);
         };
         fields.iter().any(|(key, below)| {
             key.strip_prefix("f:").is_some_and(|name| within(&our_fields[key], below, &now[name], &before[name]))

@@ -75,9 +75,9 @@ impl Cluster {
         api(&self.client, resource)
     }
 
-    /// Both nodes see this directory. If it cannot be created, both report that it is missing.
-    pub fn create_directory(path: &str) {
-        let _ = fs::create_dir_all(path);
+    /// Both nodes see this directory.
+    pub fn create_directory(path: &str) -> std::io::Result<()> {
+        fs::create_dir_all(path)
     }
 
     /// The file in which containerd keeps the ID of a container's first process.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io, time::Duration};
 
 use keelstone_client::{
-    constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
+    constants::EVENT_BURST_MAX, ClientError, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
 };
 use serde_json::{json, Value};
 use tokio::time::sleep;
@@ -60,18 +60,20 @@ impl<'a> Run<'a> {
     /// A pod that came before the binding would report that it waits, depending on timing.
     async fn bind_claim(&self) -> ClientResult<()> {
         let [volume, claim] = CATALOG.storage.each_ref().map(|object| self.named(object));
-        Cluster::create_directory(text(&volume["spec"]["local"]["path"]));
+        let path = text(&volume["spec"]["local"]["path"]);
+        Cluster::create_directory(path)
+            .map_err(|error| ClientError::Decode(format!("cannot create {path}: {error}")))?;
         self.cluster.api("persistentvolumes").create(&volume.into()).await?;
         let claims = self.api("persistentvolumeclaims");
         let mut claim = claims.create(&claim.into()).await?;
         for _ in 0..BINDING_POLLS_MAX {
             if claim.0["status"]["phase"] == "Bound" {
-                break;
+                return Ok(());
             }
             sleep(BINDING_POLL_INTERVAL).await;
             claim = claims.get(text(&claim.0["metadata"]["name"])).await?;
         }
-        Ok(())
+        Err(ClientError::OutcomeUnknown(format!("the claim in {} is still not bound", self.namespace)))
     }
 
     fn named(&self, object: &Value) -> Value {
