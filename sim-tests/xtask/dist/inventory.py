@@ -103,7 +103,7 @@ def sbom(version: str, components: list[Component]) -> str:
         declared = {"licenses": [{"expression": one.license}]} if one.license else {}
         return {"type": "library", "name": one.name, "version": one.version, "purl": one.purl(), **declared}
 
-    keelstone = {**entry(Component("generic", "keelstone", version, [], "Apache-2.0")), "type": "application"}
+    keelstone = entry(Component("generic", "keelstone", version, [], "Apache-2.0")) | {"type": "application"}
     document = {"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1, "metadata": {"component": keelstone},
                 "components": [entry(one) for one in components]}
     return json.dumps(document, indent=1) + "\n"
