@@ -144,6 +144,8 @@ pub(crate) fn explain(step: &Step, ours: &Answer, theirs: &Answer, before: &Valu
     let lacks_selector = before["spec"]["clusterIP"] == "None" && before["spec"]["selector"].is_null();
     let gets_selector = step.body.to_string().contains("selector");
     let has_order = step.body.to_string().contains("$setElementOrder");
+    let sent_inits = step.body["spec"]["initContainers"].to_string();
+    let has_empty_amounts = [r#""limits":{}"#, r#""requests":{}"#].iter().any(|list| sent_inits.contains(list));
     let keeps_init_containers =
         ours.code == 200 && value("", &mine["spec"]["initContainers"]) == value("", &before["spec"]["initContainers"]);
     let has_key_twice = step.body.to_string().contains(TWICE);
@@ -168,8 +170,11 @@ pub(crate) fn explain(step: &Step, ours: &Answer, theirs: &Answer, before: &Valu
         {
             Some(ORDER)
         }
-        500 if has_order && message.ends_with("but received a %!s(<nil>)") => Some(ORDER),
-        403 if message.contains("InPlacePodVerticalScalingInitContainers") && keeps_init_containers => Some(ZEROS),
+        500 if has_order && ["received a %!s(<nil>)", "merge key: "].iter().any(|end| message.ends_with(end)) => {
+            Some(ORDER)
+        }
+        // Kubernetes takes this for a resize, which the pod's node does not support.
+        403 if has_empty_amounts && keeps_init_containers => Some(ZEROS),
         500 if message.ends_with("invalid group/version: autoscaling/v1") => Some(UNOWNED_SCALE),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
         500 if ["duplicate entries", "omits all key"].iter().any(|words| message.contains(words))
