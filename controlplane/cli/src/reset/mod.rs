@@ -6,6 +6,7 @@
 mod folders;
 mod iptables;
 mod network;
+mod nftables;
 
 use std::{
     fs,

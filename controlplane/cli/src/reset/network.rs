@@ -7,7 +7,7 @@ use keelstone_proxy::{
 };
 use serde_json::Value;
 
-use super::iptables;
+use super::{iptables, nftables};
 use crate::{
     failure::Failure,
     host::{
@@ -65,18 +65,7 @@ pub async fn remove_workers(bridge: &str) -> Result<(), Failure> {
         keelstone_proxy::clean_up().await?;
     }
     remove_tables(&TABLES)?;
-    if host::bundled_runtime::is_installed() {
-        // Without iptables, the bundled portmap plugin keeps host ports in this table.
-        remove_tables(&["cni_hostport"])?;
-    }
-    for program in ["iptables", "ip6tables"].into_iter().filter(|program| host::has_program(program)) {
-        // It fails on a kernel without this family.
-        let changes = iptables::removal(&run(&format!("{program}-save"), &[], "").unwrap_or_default());
-        if !changes.is_empty() {
-            run(&format!("{program}-restore"), &["--wait", "--noflush"], &changes)?;
-            println!("removed the pods' host ports from {program}");
-        }
-    }
+    remove_host_ports()?;
     let is_ours = |name: &str| INTERFACES.contains(&name) || name == bridge;
     for interface in listed("ip", &["-json", "address"], "") {
         let name = text(&interface["ifname"]);
@@ -91,6 +80,29 @@ pub async fn remove_workers(bridge: &str) -> Result<(), Failure> {
             let address = format!("{}/{}", text(&address["local"]), address["prefixlen"]);
             ip(&["address", "del", &address, "dev", &name])?;
             println!("removed the load balancer's address {address}");
+        }
+    }
+    Ok(())
+}
+
+/// Call it before the pods' bridge is removed, whose routes show which addresses are pods.
+fn remove_host_ports() -> Result<(), Failure> {
+    let of_bridge = routes().into_iter().filter(|route| route.interface == host::POD_BRIDGE);
+    let networks: Vec<_> = of_bridge.map(|route| route.to).collect();
+    for family in ["ip", "ip6"] {
+        let table = listed("nft", &["--json", "list", "table", family, nftables::TABLE], "/nftables");
+        let changes = nftables::removal(family, &table, &networks);
+        if !changes.is_empty() {
+            run("nft", &["--file", "-"], &changes)?;
+            println!("removed the pods' host ports from the table {family} {}", nftables::TABLE);
+        }
+    }
+    for program in ["iptables", "ip6tables"].into_iter().filter(|program| host::has_program(program)) {
+        // It fails on a kernel without this family.
+        let changes = iptables::removal(&run(&format!("{program}-save"), &[], "").unwrap_or_default());
+        if !changes.is_empty() {
+            run(&format!("{program}-restore"), &["--wait", "--noflush"], &changes)?;
+            println!("removed the pods' host ports from {program}");
         }
     }
     Ok(())
