@@ -118,7 +118,9 @@ impl Version {
                           errors to complete validation";
             return causes.invalid(&Path::root(), Value::Null, detail);
         }
-        causes.extend(self.rules.check(new, old).causes);
+        let found = self.rules.check(new, old);
+        causes.extend(found.causes);
+        causes.warn(found.warnings);
     }
 
     /// The value of a field that selectors may ask for.

@@ -82,6 +82,8 @@ pub struct Causes {
     bytes: usize,
     /// The errors that came when the list had [`CAUSES_BYTES_MAX`].
     left_out: usize,
+    /// The faults that do not refuse the write, because the stored object has them too.
+    warnings: Vec<String>,
 }
 
 impl Causes {
@@ -122,7 +124,17 @@ impl Causes {
 
     pub fn extend(&mut self, other: Causes) {
         self.left_out += other.left_out;
+        self.warn(other.warnings);
         other.list.into_iter().for_each(|cause| self.push(cause));
+    }
+
+    /// Adds faults that the client is only told about.
+    pub fn warn(&mut self, warnings: Vec<String>) {
+        self.warnings.extend(warnings);
+    }
+
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings)
     }
 
     fn add(&mut self, path: &Path, reason: &'static str, what: &str, value: Option<&Value>, detail: &str) {

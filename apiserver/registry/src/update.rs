@@ -254,7 +254,9 @@ impl Step<'_> {
         store.fill_defaults(&mut new)?;
         let context = store.context(self.request);
         strategy::prepare_change(&*store.resource, &context, &mut new, old);
-        store.invalid_if_any(&new, strategy::check_change(&*store.resource, &context, &new, old))?;
+        let mut causes = strategy::check_change(&*store.resource, &context, &new, old);
+        self.hook.warn(causes.take_warnings());
+        store.invalid_if_any(&new, causes)?;
         if matches!(self.request.subresource.as_str(), "" | "scale") {
             self.hook.warn(store.resource.warnings(&new, Some(old)));
         }

@@ -55,7 +55,7 @@ pub use core::namespace::{Namespaces, FINALIZER as NAMESPACE_FINALIZER};
 pub use core::node::Nodes;
 pub use core::pod::{is_finished as pod_is_finished, Pods};
 pub use core::secret::Secrets;
-pub use core::service::{has_health_port, keep_node_ports, Services};
+pub use core::service::{gets_node_ports, has_health_port, keep_node_ports, Services};
 pub use core::service_account::ServiceAccounts;
 pub use core::service_families::settle_families;
 pub use discovery::endpoint_slice::EndpointSlices;

@@ -201,7 +201,8 @@ impl Resource for Nodes {
             join_ranges(spec);
         }
         let Some(status) = get_mut(object, "status").filter(|s| s.is_object()) else { return };
-        if let Some(capacity) = status.get("capacity").filter(|c| !c.is_null()).cloned() {
+        if !is_empty(status, "capacity") {
+            let capacity = status["capacity"].clone();
             default_if_absent(status, "allocatable", capacity);
         }
     }

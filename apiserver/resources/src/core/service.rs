@@ -91,8 +91,20 @@ fn default_families(spec: &mut Value) {
     }
 }
 
-/// Gives ports without a node port the one that the port of the same name had, if no other has it now.
+/// True if each port gets a node port without asking for one.
+pub fn gets_node_ports(spec: &Value) -> bool {
+    match text(spec, "type") {
+        "LoadBalancer" => at(spec, "allocateLoadBalancerNodePorts") != false,
+        kind => kind == "NodePort",
+    }
+}
+
+/// Gives ports without a node port the one that the port of the same name had, if no other has it now. A load balancer
+/// that allocates no node ports gives up those that the update omits.
 pub fn keep_node_ports(spec: &mut Value, old_spec: &Value) {
+    if !gets_node_ports(spec) || !gets_node_ports(old_spec) {
+        return;
+    }
     let mut used: BTreeSet<i64> = &node_ports(spec) & &node_ports(old_spec);
     // Of several ports without a name the last one counts.
     let before: BTreeMap<&str, i64> =
@@ -116,9 +128,7 @@ pub fn has_health_port(spec: &Value) -> bool {
 /// Carries over what was allocated, where the update does not say otherwise.
 fn keep_allocated(spec: &mut Value, old: &Value) {
     let old_spec = at(old, "spec");
-    let kind = text(spec, "type").to_owned();
-    let old_kind = text(old_spec, "type");
-    if kind != "ExternalName" && old_kind != "ExternalName" {
+    if text(spec, "type") != "ExternalName" && text(old_spec, "type") != "ExternalName" {
         if is_empty(spec, "clusterIP") && is_empty(spec, "clusterIPs") {
             copy(spec, old_spec, "clusterIP");
             copy(spec, old_spec, "clusterIPs");
@@ -129,9 +139,7 @@ fn keep_allocated(spec: &mut Value, old: &Value) {
             }
         }
     }
-    if is_external(&kind) && is_external(old_kind) {
-        keep_node_ports(spec, old_spec);
-    }
+    keep_node_ports(spec, old_spec);
 }
 
 /// Drops what the new type has no use for, if the client did not change it itself.

@@ -7,6 +7,7 @@ use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
 
 use super::service::{is_unmanaged, join_cluster_ips};
+use super::service_validation::check_family_names;
 use crate::check;
 use crate::json::{at, copy, default_if_zero, is_empty, items, set, text};
 
@@ -14,6 +15,7 @@ const POLICY: &str = "ipFamilyPolicy";
 const FAMILIES: &str = "ipFamilies";
 const ADDRESSES: &str = "clusterIPs";
 const SINGLE: &str = "SingleStack";
+const PREFER: &str = "PreferDualStack";
 const REQUIRE: &str = "RequireDualStack";
 /// The lists with an item for each family, and what messages call one item and several.
 const LISTS: [(&str, &str, &str); 2] =
@@ -23,18 +25,18 @@ const LISTS: [(&str, &str, &str); 2] =
 /// ExternalName. Returns what cannot be had.
 pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) -> Causes {
     let mut causes = Causes::new();
-    if let [first, second] = items(spec, FAMILIES) {
-        if first == second {
-            check::duplicate(&mut causes, "spec.ipFamilies[1]", second.as_str().unwrap_or_default());
-            return causes;
-        }
+    check_family_names(spec, &mut causes);
+    if !causes.is_empty() {
+        return causes;
     }
     if let Some(old) = old {
+        let is_same = |spec: &Value, keys: [&str; 3]| keys.iter().all(|key| at(spec, key) == at(old, key));
+        let repeats_preference = text(spec, POLICY) == PREFER && is_same(spec, [POLICY, FAMILIES, "type"]);
         carry_over(spec, old);
-        // A Service stays as it is when the cluster gains or loses a family.
-        if [POLICY, FAMILIES, ADDRESSES].iter().all(|key| at(spec, key) == at(old, key))
-            && (is_unmanaged(spec) == is_unmanaged(old) || text(spec, POLICY) == "PreferDualStack")
-        {
+        // A Service stays as it is when the cluster gains or loses a family. An unmanaged one does not depend on the
+        // cluster's families, so it stays only if the update repeats its own.
+        let may_stay = repeats_preference || !(is_unmanaged(spec) || is_unmanaged(old));
+        if may_stay && is_same(spec, [POLICY, FAMILIES, ADDRESSES]) {
             return causes;
         }
         release_second(spec, old, &mut causes);

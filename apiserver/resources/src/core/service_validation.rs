@@ -149,19 +149,23 @@ fn check_addresses(object: &Value, kind: &str, causes: &mut Causes) {
         }
         return;
     }
-    if has(object, "spec.ipFamilyPolicy") {
+    check_family_names(at(object, "spec"), causes);
+    check_cluster_ips(object, causes);
+}
+
+pub(super) fn check_family_names(spec: &Value, causes: &mut Causes) {
+    if has(spec, "ipFamilyPolicy") {
         let policies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
-        check::one_of(causes, "spec.ipFamilyPolicy", text(object, "spec.ipFamilyPolicy"), &policies);
+        check::one_of(causes, "spec.ipFamilyPolicy", text(spec, "ipFamilyPolicy"), &policies);
     }
     let mut families = BTreeSet::new();
-    for (index, family) in items(object, "spec.ipFamilies").iter().enumerate() {
+    for (index, family) in items(spec, "ipFamilies").iter().enumerate() {
         let (path, name) = (format!("spec.ipFamilies[{index}]"), family.as_str().unwrap_or(""));
         check::one_of(causes, &path, name, &["IPv4", "IPv6"]);
         if !families.insert(name) {
             check::duplicate(causes, &path, name);
         }
     }
-    check_cluster_ips(object, causes);
 }
 
 /// One address of each family, in the order of `ipFamilies`; or `None`.

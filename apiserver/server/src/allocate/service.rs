@@ -10,7 +10,7 @@ use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_resources::{has_health_port, keep_node_ports, settle_families};
+use keelstone_resources::{gets_node_ports, has_health_port, keep_node_ports, settle_families};
 use keelstone_storage::{Freshness, Storage};
 use serde_json::{json, Value};
 
@@ -118,9 +118,11 @@ impl ServiceAllocation {
     async fn allocate_ports(&self, service: &mut Value, old: Option<&Value>) -> ApiResult<()> {
         let mut has: BTreeSet<i64> = old.map(node_ports).unwrap_or_default().into_iter().collect();
         let count = service["spec"]["ports"].as_array().map_or(0, Vec::len);
-        let on_demand = service["spec"]["allocateLoadBalancerNodePorts"] == false;
-        // TCP and UDP on the same service port share one node port.
-        let mut shared: BTreeMap<i64, i64> = BTreeMap::new();
+        let on_demand = !gets_node_ports(&service["spec"]);
+        // TCP and UDP on the same service port share one node port, which is the first that one of them asks for.
+        let ports = service["spec"]["ports"].as_array().into_iter().flatten().rev();
+        let asked = ports.filter_map(|port| Some((port["port"].as_i64()?, port["nodePort"].as_i64()?)));
+        let mut shared: BTreeMap<i64, i64> = asked.filter(|(_, node_port)| *node_port != 0).collect();
         // Found once for all ports of a dry run.
         let mut free = match self.dry_run {
             true => Some(free_items(&self.pools.ports, true, service, count).await?.into_iter()),
@@ -130,16 +132,16 @@ impl ServiceAllocation {
             let wanted = service["spec"]["ports"][i]["nodePort"].as_i64().unwrap_or(0);
             let port = service["spec"]["ports"][i]["port"].as_i64().unwrap_or(0);
             let given = if wanted != 0 {
-                if !has.contains(&wanted) {
+                if has.insert(wanted) {
                     let path = Path::new("spec").child("ports").index(i).child("nodePort");
                     let item = wanted.to_string();
                     self.take(&self.pools.ports, true, &item, service, &path, json!(wanted)).await?;
                 }
                 wanted
-            } else if let Some(given) = shared.get(&port) {
-                *given
             } else if on_demand {
                 continue;
+            } else if let Some(given) = shared.get(&port) {
+                *given
             } else if let Some(free) = &mut free {
                 free.next().ok_or_else(|| self.pools.ports.full())?.parse().unwrap_or(0)
             } else {
@@ -147,7 +149,6 @@ impl ServiceAllocation {
             };
             service["spec"]["ports"][i]["nodePort"] = json!(given);
             shared.entry(port).or_insert(given);
-            has.insert(given);
         }
         Ok(())
     }
@@ -278,12 +279,6 @@ fn invalid(service: &Value, causes: Causes) -> ApiStatus {
 
 /// An update that leaves out the node ports means to keep them.
 fn keep_allocated(service: &mut Value, old: &Value) {
-    let kind = |s: &Value| s["spec"]["type"].as_str().unwrap_or("ClusterIP").to_owned();
-    let (new_kind, old_kind) = (kind(service), kind(old));
-    let with_ports = ["NodePort", "LoadBalancer"];
-    if !with_ports.contains(&new_kind.as_str()) || !with_ports.contains(&old_kind.as_str()) {
-        return;
-    }
     keep_node_ports(&mut service["spec"], &old["spec"]);
     if has_health_port(&service["spec"]) && has_health_port(&old["spec"]) && health_port(service).is_none() {
         service["spec"][HEALTH_PORT] = old["spec"][HEALTH_PORT].clone();

@@ -6,10 +6,21 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{context::Context, options};
+use super::{owners, Call};
+use crate::{body::Body, context::Context, options};
 
 /// How much of a body an error message quotes.
 const SUMMARY_BYTES_MAX: usize = 30;
+
+impl Call<'_> {
+    /// The object that a create or an update sends, and the warnings about it.
+    pub(super) async fn read_object(&self, body: Body) -> ApiResult<(Value, Vec<String>)> {
+        let body = self.read_body(body).await?;
+        let (mut sent, mut warnings) = object(self.context, &body, &self.store.resource().schema())?;
+        warnings.extend(owners::dedup_sent(&mut sent));
+        Ok((sent, warnings))
+    }
+}
 
 /// Decodes a body, which must be of the given kind and fit its schema. Returns the object and the warnings of
 /// field validation.

@@ -32,7 +32,7 @@ impl<F: Fn(&mut Value) -> ApiResult<bool> + Send> Update for Change<F> {
             return Err(ApiStatus::not_found(&pods, &self.name));
         };
         let mut object = current.value().clone();
-        if (self.make)(&mut object)? {
+        if (self.make)(&mut object)? && object != *current.value() {
             return Ok(Verdict::Write { object, ttl_s: None });
         }
         Ok(Verdict::Keep)

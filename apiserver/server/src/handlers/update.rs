@@ -1,16 +1,14 @@
 use http::Response;
 use keelstone_machinery::status::ApiResult;
 
-use super::{decode, hook::Hook, owners, Call};
+use super::{hook::Hook, Call};
 use crate::body::Body;
 
 impl Call<'_> {
     pub(super) async fn update(&self, body: Body) -> ApiResult<Response<Body>> {
         self.context.negotiate(true)?;
         let request = self.context.write_request()?;
-        let body = self.read_body(body).await?;
-        let (mut object, mut warnings) = decode::object(self.context, &body, &self.store.resource().schema())?;
-        warnings.extend(owners::dedup_sent(&mut object));
+        let (object, warnings) = self.read_object(body).await?;
         let hook = Hook::new(self, request.dry_run);
         let outcome = self.store.update(&request, self.list_namespace(), self.name(), object, &hook).await;
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;

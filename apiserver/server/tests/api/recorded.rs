@@ -119,7 +119,7 @@ async fn programs_get_the_answers_of_kube_apiserver() {
 fn the_docs_list_every_intended_difference() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let docs = words(include_str!("../../../../docs/reference/api.md"));
-    keelstone_parity::intended::INTENDED.iter().for_each(|sentence| assert!(docs.contains(sentence), "{sentence}"));
+    keelstone_parity::intended::sentences().for_each(|sentence| assert!(docs.contains(sentence), "{sentence}"));
 }
 
 #[tokio::test]

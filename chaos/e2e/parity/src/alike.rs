@@ -108,7 +108,6 @@ fn plain(answer: &Answer) -> Value {
     if headers.iter().any(|header| has(header, "json patch duplicate field")) {
         headers.retain(|header| !has(header, "\"duplicate field"));
     }
-    headers.retain(|header| !has(header, "failed rule: "));
     headers.sort_by_key(Value::to_string);
     plain["headers"] = headers.into();
     plain

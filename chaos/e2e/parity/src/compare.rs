@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::{
     alike,
     generate::{self, pointers, remove},
-    intended,
+    intended::{self, Mismatch},
     level::{Finding, Level, Verdict},
     program::Program,
     script::Answer,
@@ -85,6 +85,7 @@ impl Level for Pair<'_> {
                 theirs => theirs.map_err(|error| failed("kube-apiserver", error))?,
             };
             let (Some(ours), Some(theirs)) = (ours, theirs) else { continue };
+            let worded = theirs.body.first().cloned().unwrap_or_default();
             let theirs = alike::without_wording(theirs);
             // Generated input reaches internal errors of any kind, so a refusal is enough. Recorded cases compare more.
             let both_fail = theirs.code == 500 && [400, 422, 500].contains(&ours.code);
@@ -102,9 +103,15 @@ impl Level for Pair<'_> {
             let name = existing.map(|object| object["details"]["name"].as_str().unwrap_or(meta::name(object)));
             let before = name.and_then(|name| objects.get(name)).unwrap_or(&Value::Null);
             let divergence = intended::hidden_divergence(step, &ours, before);
-            if let Some(sentence) =
-                (!differences.is_empty()).then(|| intended::explain(step, &ours, &theirs, before)).flatten()
-            {
+            let mismatch = Mismatch {
+                step,
+                codes: (ours.code, theirs.code),
+                ours: ours.body.first().unwrap_or(&Value::Null),
+                theirs: &worded,
+                before,
+                differences: &differences,
+            };
+            if let Some(sentence) = intended::explain(&mismatch) {
                 return Ok(Verdict::Ended(sentence));
             }
             let object = theirs.body.first().filter(|object| meta::kind(object) == program.kind && !case.is_dry_run());

@@ -1,0 +1,276 @@
+//! Two responses that differ, and a test for each intended difference that can explain them.
+
+use std::collections::BTreeSet;
+
+use keelstone_machinery::meta;
+use serde_json::Value;
+
+use super::ADDED_HOSTS;
+use crate::{
+    alike::{is_custom, value, Difference},
+    generate::pointers,
+    program::{Step, TWICE},
+    webhook,
+};
+
+const OWNERS: &str = "/body/metadata/managedFields";
+const GENERATION: &str = "/body/metadata/generation";
+/// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
+const FOUND_AFTER_CONFLICTS: [&str; 7] = [
+    "illegal base64",
+    "Time",
+    "cannot unmarshal number",
+    "intstr.IntOrString",
+    "parsing time",
+    "quantities must match",
+    "strict decoding error",
+];
+
+pub(crate) struct Mismatch<'a> {
+    pub step: &'a Step,
+    /// Our status code, and kube-apiserver's.
+    pub codes: (u16, u16),
+    /// The first document of each response, with its messages.
+    pub ours: &'a Value,
+    pub theirs: &'a Value,
+    /// The object as kube-apiserver last returned it.
+    pub before: &'a Value,
+    pub differences: &'a [Difference],
+}
+
+impl Mismatch<'_> {
+    pub(super) fn adds_bare_finalizer(&self) -> bool {
+        self.codes == (422, 200)
+            && self.writes_status()
+            && all_causes(self.ours, |cause| text(&cause["message"]).contains("standard finalizer"))
+    }
+
+    pub(super) fn has_fractional_key(&self) -> bool {
+        let is_fractional_key = |pointer: &String| {
+            let is_key = pointer.ends_with("/port") || pointer.ends_with("/containerPort");
+            is_key && self.step.body.pointer(pointer).is_some_and(Value::is_f64)
+        };
+        matches!(self.codes, (_, 200 | 422))
+            && self.step.title == "strategic patch"
+            && pointers(&self.step.body).iter().any(is_fractional_key)
+            && has_port_twice(self.theirs)
+    }
+
+    pub(super) fn rewrites_fractional_data(&self) -> bool {
+        let data = &self.before["data"];
+        self.codes == (200, 422)
+            && all_causes(self.theirs, |cause| cause["field"] == "data")
+            && self.ours["data"] == *data
+            && pointers(data).iter().any(|pointer| data.pointer(pointer).is_some_and(Value::is_f64))
+    }
+
+    pub(super) fn owns_added_hosts(&self) -> bool {
+        self.differences.iter().all(|one| one.at.replace("~1", "/").ends_with(ADDED_HOSTS))
+    }
+
+    pub(super) fn hides_traffic_policy(&self) -> bool {
+        self.theirs["spec"]["type"] == "ExternalName" && self.is_only_in(&["/body/spec/internalTrafficPolicy"])
+    }
+
+    pub(super) fn owns_taint_time(&self) -> bool {
+        meta::api_version(self.theirs) == "resource.k8s.io/v1"
+            && self.theirs["spec"].to_string().contains(r#""timeAdded":"<time>""#)
+            && self.is_only_in(&[OWNERS])
+    }
+
+    pub(super) fn omits_annotations(&self) -> bool {
+        let is_extra = |one: &Difference| one.at.starts_with("/body/metadata/annotations") && one.theirs.is_none();
+        self.step.title == "metadata" && self.differences.iter().all(is_extra)
+    }
+
+    pub(super) fn has_fractional_replicas(&self) -> bool {
+        // Only the checks of `scale` name a field with a leading dot.
+        let is_whole_float = |cause: &Value| {
+            let (pointer, body) = (text(&cause["field"]).replace('.', "/"), &self.step.body);
+            pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
+        };
+        self.codes.1 == 422 && all_causes(self.theirs, is_whole_float)
+    }
+
+    pub(super) fn deletes_namespace_in_foreground(&self) -> bool {
+        self.codes.1 == 202 && meta::kind(self.theirs) == "Namespace" && self.is_only_in(&["/body/metadata/finalizers"])
+    }
+
+    pub(super) fn owns_empty_lifecycle(&self) -> bool {
+        self.differences.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none())
+    }
+
+    pub(super) fn repeats_raw_field(&self) -> bool {
+        self.has_sent(TWICE) && self.differences.iter().all(|one| one.at.contains("/opaque/parameters"))
+    }
+
+    pub(super) fn creates_by_status(&self) -> bool {
+        let spec = &self.theirs["spec"];
+        let has_address = meta::kind(self.theirs) == "Service" && !spec["clusterIP"].is_null();
+        matches!(self.codes, (404, 201 | 400 | 422 | 500))
+            && self.writes_status()
+            && ["services", "validatingadmissionpolicies"].contains(&text(&self.ours["details"]["kind"]))
+            && !has_address
+    }
+
+    pub(super) fn cannot_order(&self) -> bool {
+        let (starts, ends) = (
+            ["no elements in any of the given", "list element types are not"],
+            ["received a %!s(<nil>)", "merge key: "],
+        );
+        let message = self.internal_error();
+        starts.iter().any(|start| message.starts_with(start))
+            || self.has_sent("$setElementOrder") && ends.iter().any(|end| message.ends_with(end))
+    }
+
+    pub(super) fn refuses_other_zeros(&self) -> bool {
+        let inits = |pod: &Value| value("", &pod["spec"]["initContainers"]);
+        match self.codes {
+            // Kubernetes takes an empty list of amounts for a resize, which the pod's node does not support.
+            (200, 403) => {
+                text(&self.theirs["message"]).contains("InPlacePodVerticalScalingInitContainers")
+                    && inits(self.ours) == inits(self.before)
+            }
+            (200, 422) => self.is_unchanged() && all_causes(self.theirs, |one| one["reason"] == "FieldValueForbidden"),
+            _ => false,
+        }
+    }
+
+    pub(super) fn scales_unowned_replicas(&self) -> bool {
+        self.internal_error().ends_with("invalid group/version: autoscaling/v1")
+    }
+
+    pub(super) fn converts_without_metadata(&self) -> bool {
+        self.internal_error().contains("returned invalid metadata")
+    }
+
+    pub(super) fn has_stored_duplicates(&self) -> bool {
+        let message = self.internal_error();
+        ["duplicate entries", "omits all key"].iter().any(|words| message.contains(words))
+            && !message.contains("typed patch object")
+    }
+
+    pub(super) fn is_untracked(&self) -> bool {
+        let lacks_key = self.ours["metadata"]["managedFields"].to_string().contains("\"i:");
+        (lacks_key || is_custom(self.theirs))
+            && meta::managed_fields(self.theirs) == meta::managed_fields(self.before)
+            && self.is_only_in(&[OWNERS])
+    }
+
+    pub(super) fn counts_idle_update(&self) -> bool {
+        self.is_only_in(&[GENERATION]) && self.is_unchanged()
+    }
+
+    pub(super) fn loses_metrics(&self) -> bool {
+        self.theirs["apiVersion"] == "autoscaling/v1"
+            && !self.before["spec"]["metrics"][1].is_null()
+            && meta::generation(self.ours) == meta::generation(self.before)
+            && self.is_only_in(&[GENERATION])
+    }
+
+    pub(super) fn takes_unchanged_field(&self) -> bool {
+        self.codes.1 == 200
+            && self.is_only_in(&[OWNERS, GENERATION])
+            && takes_unchanged(self.ours, self.theirs, self.before)
+    }
+
+    pub(super) fn gives_headless_a_selector(&self) -> bool {
+        let spec = &self.before["spec"];
+        self.codes.1 == 422
+            && spec["clusterIP"] == "None"
+            && spec["selector"].is_null()
+            && self.has_sent("selector")
+            && self.theirs["details"]["causes"][0]["field"] == "spec.ipFamilyPolicy"
+    }
+
+    pub(super) fn lists_capacities(&self) -> bool {
+        self.step.title == "table"
+            && self.step.line.contains("/csistoragecapacities")
+            && self.is_only_in(&["/body/columnDefinitions", "/body/rows"])
+    }
+
+    pub(super) fn is_malformed_conflict(&self) -> bool {
+        self.codes == (400, 409)
+            && FOUND_AFTER_CONFLICTS.iter().any(|words| text(&self.ours["message"]).contains(words))
+    }
+
+    fn is_only_in(&self, places: &[&str]) -> bool {
+        self.differences.iter().all(|one| places.iter().any(|place| one.at.starts_with(place)))
+    }
+
+    fn has_sent(&self, text: &str) -> bool {
+        self.step.body.to_string().contains(text)
+    }
+
+    fn writes_status(&self) -> bool {
+        self.step.title.ends_with(" status")
+    }
+
+    /// The message of kube-apiserver's 500; empty for any other response.
+    fn internal_error(&self) -> &str {
+        if self.codes.1 == 500 {
+            text(&self.theirs["message"])
+        } else {
+            ""
+        }
+    }
+
+    /// True if our write has succeeded, and has changed at most the metadata and the status.
+    fn is_unchanged(&self) -> bool {
+        let content = |object: &Value| {
+            let mut object = value("", object).unwrap_or_default();
+            if is_custom(&object) {
+                webhook::convert(&mut object, "any/v1");
+            }
+            (object["metadata"], object["status"]) = (Value::Null, Value::Null);
+            object
+        };
+        self.codes.0 == 200 && content(self.ours) == content(self.before)
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn all_causes(status: &Value, is_such: impl Fn(&Value) -> bool) -> bool {
+    status["details"]["causes"].as_array().is_some_and(|causes| causes.iter().all(is_such))
+}
+
+/// True for an object with two ports of one number, and for a refusal because of duplicate ports.
+fn has_port_twice(answer: &Value) -> bool {
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let is_duplicate = |cause: &Value| {
+        cause["reason"] == "FieldValueDuplicate" && cause["field"].as_str().is_some_and(|at| at.contains(".ports["))
+    };
+    let repeats = |pointer: &String| {
+        let ports = answer.pointer(pointer).map(items).unwrap_or_default();
+        let numbers: BTreeSet<_> =
+            ports.iter().map(|one| one["port"].as_u64().or(one["containerPort"].as_u64())).collect();
+        numbers.len() < ports.len()
+    };
+    items(&answer["details"]["causes"]).iter().any(is_duplicate)
+        || pointers(answer).iter().filter(|pointer| pointer.ends_with("/ports")).any(repeats)
+}
+
+/// True if only in `theirs` an update takes an atomic field that has not changed, or takes it from another manager. Go
+/// tells an empty map from none there.
+fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
+    fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
+        let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
+            let can_be_nil = now.is_array() || now.is_object() || now == "";
+            return our_fields.is_null() && can_be_nil && !before.is_null() && value("", now) == value("", before);
+        };
+        fields.iter().any(|(key, below)| {
+            key.strip_prefix("f:").is_some_and(|name| within(&our_fields[key], below, &now[name], &before[name]))
+        })
+    }
+    let lacks = |object: &Value, entry: &Value| {
+        let is_same = |own: &&Value| ["manager", "operation", "subresource"].iter().all(|key| own[key] == entry[key]);
+        let own = meta::managed_fields(object).iter().find(is_same).unwrap_or(&Value::Null);
+        within(&own["fieldsV1"], &entry["fieldsV1"], theirs, before)
+    };
+    let mut updates = meta::managed_fields(theirs).iter().filter(|entry| entry["operation"] == "Update");
+    let mut applies = meta::managed_fields(ours).iter().filter(|entry| entry["operation"] == "Apply");
+    !is_custom(theirs) && (updates.any(|entry| lacks(ours, entry)) || applies.any(|entry| lacks(theirs, entry)))
+}

@@ -1,0 +1,87 @@
+//! The intended differences of the API, in the words of docs/reference/api.md. A test keeps the two the same.
+
+mod mismatch;
+
+use keelstone_machinery::meta;
+use serde_json::Value;
+
+pub(crate) use self::mismatch::Mismatch;
+use crate::{program::Step, script::Answer};
+
+pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
+pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
+const EXTERNAL: &str = "A Service that gets the type `ExternalName` loses its `internalTrafficPolicy`.";
+const HOSTS: &str = "An Ingress that gets a new host or class also gets the annotation `keelstone.io/hosts-added`.";
+pub(crate) const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
+
+/// The differences that [`crate::alike`] does not report.
+const OVERLOOKED: &[&str] = &[
+    NO_500,
+    "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.",
+    "Responses to reviews and token requests have no metadata.",
+    "A write that changes nothing causes no watch event.",
+    "A pod that is deleted without a grace period causes one watch event.",
+    "A write to `scale` has a time in `managedFields`, and does not split the entries of other managers.",
+    "A duplicate field in a JSON patch gets one warning, not two.",
+];
+
+type Test = fn(&Mismatch<'_>) -> bool;
+
+/// The differences that end a program, because the stored objects may differ from then on.
+#[rustfmt::skip]
+const RECOGNIZED: &[(Test, &str)] = &[
+    (|m| m.adds_bare_finalizer(), "A write to `status` cannot add a finalizer that has no domain."),
+    (|m| m.has_fractional_key() || m.has_fractional_replicas() || m.rewrites_fractional_data(),
+        "`2.0` counts as `2` in a merge key, in a custom object's number of replicas, and in immutable raw data."),
+    (|m| m.owns_added_hosts(), HOSTS),
+    (|m| m.hides_traffic_policy(), EXTERNAL),
+    (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
+    (|m| m.omits_annotations(), "PartialObjectMetadata has the same annotations as the whole object."),
+    (|m| m.deletes_namespace_in_foreground(),
+        "`orphanDependents: false` means background deletion also for a namespace."),
+    (|m| m.owns_empty_lifecycle(), "An empty container `lifecycle` is dropped."),
+    (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
+    (|m| m.creates_by_status(), "A write to the `status` of an object that does not exist gets a 404."),
+    (|m| m.cannot_order(), ORDER),
+    (|m| m.refuses_other_zeros(),
+        "Zero values that Go omits, such as `hostNetwork: false`, are stored as created."),
+    (|m| m.scales_unowned_replicas(),
+        "An apply to the `scale` of a custom object also works if no manager owns its replicas."),
+    (|m| m.converts_without_metadata(),
+        "An apply does not fail because it sends a conversion webhook an object with missing or null metadata."),
+    (|m| m.has_stored_duplicates(),
+        "An apply does not fail because the stored object has list items with a duplicate or missing key."),
+    (|m| m.is_untracked(),
+        "Managers are also tracked if a list item lacks its key, or a custom object has an invalid part that is discarded."),
+    (|m| m.counts_idle_update(),
+        "An update that leaves the stored object unchanged does not increment `generation`."),
+    (|m| m.loses_metrics(),
+        "A write to an autoscaler in `autoscaling/v1` that does not change its spec keeps its metrics."),
+    (|m| m.takes_unchanged_field(),
+        "An update that only writes an empty value differently, also within an atomic field, does not take over that field."),
+    (|m| m.gives_headless_a_selector(),
+        "A headless Service can get a selector without also getting a new `ipFamilyPolicy`."),
+    (|m| m.lists_capacities(), "A table of CSIStorageCapacities shows their classes and capacities."),
+    (|m| m.is_malformed_conflict(), "An apply that is malformed and also conflicts gets a 400, not a 409."),
+];
+
+/// All that the comparison accepts.
+pub fn sentences() -> impl Iterator<Item = &'static str> {
+    OVERLOOKED.iter().copied().chain(RECOGNIZED.iter().map(|(_, sentence)| *sentence))
+}
+
+/// The intended difference that explains why two responses differ.
+pub(crate) fn explain(mismatch: &Mismatch<'_>) -> Option<&'static str> {
+    RECOGNIZED.iter().find(|(applies, _)| !mismatch.differences.is_empty() && applies(mismatch)).map(|(_, text)| *text)
+}
+
+/// The intended difference after which the stored objects differ, although the responses are equal.
+pub(crate) fn hidden_divergence(step: &Step, ours: &Answer, before: &Value) -> Option<&'static str> {
+    let object = ours.body.first()?;
+    let had_policy = [before, &step.body].iter().any(|one| one["spec"]["internalTrafficPolicy"].is_string());
+    if object["spec"]["type"] == "ExternalName" && had_policy {
+        return Some(EXTERNAL);
+    }
+    // Patches and ownership work differently if only our object has annotations.
+    meta::annotations(object).map(|(key, _)| key).eq([ADDED_HOSTS]).then_some(HOSTS)
+}
