@@ -4,6 +4,7 @@
 use std::{
     fs,
     future::Future,
+    iter,
     ops::RangeInclusive,
     path::{Path, PathBuf},
     process::ExitCode,
@@ -18,6 +19,7 @@ use keelstone_env::{ClientTls, Env};
 use keelstone_parity::{
     compare::Pair,
     controllers::{Cluster, Clusters, Recorded},
+    generate,
     node::Nodes,
     search::Search,
     server::Remote,
@@ -71,6 +73,9 @@ struct Arguments {
     /// The number of programs that run concurrently [default: 8 for `api`, 16 for `controllers`, 6 for `node`]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
+    /// For `api`: run only the seeds whose programs write one of these kinds. The custom kind is `Thing`
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    kinds: Vec<String>,
     /// For `controllers` and `node`: overlook the differences whose places match, to see those behind them
     #[arg(long, value_name = "REGEX")]
     ignore: Option<Regex>,
@@ -91,9 +96,11 @@ impl Arguments {
         Search::new(self.out.clone(), self.shrink, self.jobs.unwrap_or(jobs).into())
     }
 
-    fn batches(&self, programs_max: usize) -> impl Iterator<Item = impl Iterator<Item = u64>> {
-        let last = *self.seeds.end();
-        self.seeds.clone().step_by(programs_max).map(move |first| (first..=last).take(programs_max))
+    fn batches(&self, programs_max: usize) -> impl Iterator<Item = impl Iterator<Item = u64>> + '_ {
+        let is_asked = |seed: &u64| self.kinds.is_empty() || self.kinds.contains(&generate::kind_of(*seed));
+        let mut seeds = self.seeds.clone().filter(is_asked);
+        let batches = iter::repeat_with(move || seeds.by_ref().take(programs_max).collect::<Vec<_>>());
+        batches.take_while(|batch| !batch.is_empty()).map(Vec::into_iter)
     }
 }
 
@@ -168,6 +175,7 @@ async fn start_servers(arguments: &Arguments) -> Outcome<(Disposable, Disposable
 fn conclude(search: &Search, arguments: &Arguments) -> Outcome<()> {
     search.print_summary();
     match search.differences() {
+        0 if search.programs() == 0 => Err(Failure::impossible("no seed has one of these kinds: check --kinds")),
         0 => Ok(()),
         _ => Err(Failure::broken(format!("Keelstone differs from Kubernetes; see {}", arguments.out.display()))),
     }

@@ -75,6 +75,10 @@ impl Search {
         stream::iter(to_shrink).map(Ok).try_for_each_concurrent(self.jobs, shrink).await
     }
 
+    pub fn programs(&self) -> u64 {
+        self.programs
+    }
+
     /// The number of programs that differ.
     pub fn differences(&self) -> usize {
         self.different.values().flatten().count()

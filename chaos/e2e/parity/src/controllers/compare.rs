@@ -18,6 +18,8 @@ use crate::{
 
 /// Controllers race with one another and make random choices, so a difference counts only if this many runs show it.
 const RUNS: usize = 5;
+/// Kubernetes picks a DaemonSet's next nodes at random, and with three nodes makes our choice only in one run of three.
+const DAEMON_SET_RUNS: usize = 20;
 const LAST_EVENTS: &str = "The last events of a deleted workload race with the garbage collector.";
 /// The places that change when a Job finishes.
 static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
@@ -104,6 +106,7 @@ impl Level for Clusters {
     }
 
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
-        steps::check(self, program, name, RUNS).await
+        let runs = if meta::kind(&program.workload) == "DaemonSet" { DAEMON_SET_RUNS } else { RUNS };
+        steps::check(self, program, name, runs).await
     }
 }

@@ -22,6 +22,8 @@ use crate::{
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// A controller has seen a write after this time.
 const CACHE_DELAY: Duration = Duration::from_millis(500);
+/// Kubernetes' Job controller collects the changes of pods for a second, and ours acts on each.
+const JOB_BATCH_TIME: Duration = Duration::from_millis(1_500);
 
 pub(super) struct Run<'a> {
     cluster: &'a Cluster,
@@ -124,7 +126,10 @@ impl<'a> Run<'a> {
                 }
             }
             Step::Stop => {
-                for pod in state.objects("Pod").filter(|pod| is_terminating(pod)) {
+                for (index, pod) in state.objects("Pod").filter(|pod| is_terminating(pod)).enumerate() {
+                    if index > 0 && is_of_job(pod) {
+                        sleep(JOB_BATCH_TIME).await;
+                    }
                     if !kubelet::has_finished(pod) {
                         self.report(pod, Report::Exited(kubelet::KILLED), time).await?;
                     }
@@ -145,8 +150,7 @@ impl<'a> Run<'a> {
 
     async fn befall(&self, pod: &Value, event: PodEvent, time: &str) -> ClientResult<()> {
         let (api, name) = (self.api("Pod"), meta::name(pod));
-        let is_of_job = meta::controller_of(pod).is_some_and(|owner| owner["kind"] == "Job");
-        if is_of_job && matches!(event, PodEvent::Deleted | PodEvent::Vanishes) {
+        if is_of_job(pod) && matches!(event, PodEvent::Deleted | PodEvent::Vanishes) {
             // The Job's backoff then begins at `time`, and not at the real time of the deletion.
             self.report(pod, Report::Unready, time).await?;
         }
@@ -236,6 +240,10 @@ async fn merge(api: &DynamicApi, name: &str, patch: Value) -> ClientResult<()> {
         true => api.patch_status(name, &patch, &options).await.map(drop),
         false => api.patch(name, &patch, &options).await.map(drop),
     }
+}
+
+fn is_of_job(pod: &Value) -> bool {
+    meta::controller_of(pod).is_some_and(|owner| owner["kind"] == "Job")
 }
 
 fn is_terminating(pod: &Value) -> bool {

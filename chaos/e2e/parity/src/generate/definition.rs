@@ -6,6 +6,7 @@ use serde_json::{json, Map, Value};
 use super::Kind;
 use crate::webhook::name_in_v2;
 
+pub(super) const KIND: &str = "Thing";
 const DEPTH_MAX: u32 = 2;
 const LIMIT_CHANCE: f64 = 0.2;
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -28,7 +29,7 @@ pub(super) fn definition(number: u64) -> Kind {
     let (has_status, has_webhook) = (random.random_bool(0.7), random.random_bool(0.6));
     let (count, stored) = if has_webhook || random.random_bool(0.5) { (2, random.random_range(1..=2)) } else { (1, 1) };
     let has_scale = random.random_bool(0.3);
-    let mut kind = Kind { kind: "Thing".into(), plural: "things".into(), is_custom: true, ..Kind::default() };
+    let mut kind = Kind { kind: KIND.into(), plural: "things".into(), is_custom: true, ..Kind::default() };
     kind.subresources.extend(has_status.then(|| "status".into()).into_iter().chain(has_scale.then(|| "scale".into())));
     let mut versions = Vec::new();
     for version in 1..=count {
@@ -67,7 +68,7 @@ pub(super) fn definition(number: u64) -> Kind {
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {"name": format!("things.{group}")},
         "spec": {
-            "group": group, "scope": "Namespaced", "names": {"plural": "things", "kind": "Thing"}, "versions": versions,
+            "group": group, "scope": "Namespaced", "names": {"plural": "things", "kind": KIND}, "versions": versions,
             "conversion": if has_webhook { json!({"strategy": "Webhook", "webhook": webhook}) } else { json!({"strategy": "None"}) },
         },
     });

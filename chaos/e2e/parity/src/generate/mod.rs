@@ -81,10 +81,7 @@ fn collection(api_version: &str, plural: &str, is_global: bool) -> String {
 /// The same seed gives the same program, until the generator changes.
 pub fn program(seed: u64) -> Program {
     let mut random = StdRng::seed_from_u64(seed);
-    let kind = match CATALOG.kinds.choose_weighted(&mut random, |kind| kind.weight.unwrap_or(1)) {
-        Ok(kind) if !random.random_bool(CUSTOM_CHANCE) => kind.clone(),
-        _ => definition::definition(seed / SEEDS_PER_DEFINITION),
-    };
+    let kind = built_in(&mut random).cloned().unwrap_or_else(|| definition::definition(seed / SEEDS_PER_DEFINITION));
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
     let mut setup = vec![install("namespaces", &namespace)];
     setup.extend(kind.needs.iter().map(|(plural, object)| install(plural, object)));
@@ -93,6 +90,17 @@ pub fn program(seed: u64) -> Program {
     let mut steps = Steps::new(random, focus, &kind);
     setup.push(steps.first_list());
     Program { kind: kind.kind.clone(), setup, steps: steps.make(count) }
+}
+
+/// The kind that the seed's program writes.
+pub fn kind_of(seed: u64) -> String {
+    built_in(&mut StdRng::seed_from_u64(seed)).map_or(definition::KIND, |kind| &kind.kind).to_owned()
+}
+
+/// A program's first choice. `None` stands for a custom kind.
+fn built_in(random: &mut StdRng) -> Option<&'static Kind> {
+    let kind = CATALOG.kinds.choose_weighted(random, |kind| kind.weight.unwrap_or(1)).ok();
+    kind.filter(|_| !random.random_bool(CUSTOM_CHANCE))
 }
 
 /// An apply, so that it can be repeated.
@@ -114,6 +122,7 @@ mod tests {
         for seed in 0..800 {
             let made = program(seed);
             assert_eq!(made, program(seed));
+            assert_eq!(made.kind, kind_of(seed));
             for case in made.script("n").cases {
                 case.asked(&BTreeMap::new()).unwrap();
             }

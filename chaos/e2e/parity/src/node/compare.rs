@@ -98,10 +98,10 @@ impl Level for Nodes {
     async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         let name = self.runs.name(name);
         let begin = |node| Run::begin(&self.cluster, node, program, &name);
-        let mut runs: [Run<'_>; 2] = match try_join(begin(OUR_NODE), begin(THEIR_NODE)).await {
-            Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
-            runs => runs.map_err(steps::failure)?.into(),
+        let (Some(ours), Some(theirs)) = try_join(begin(OUR_NODE), begin(THEIR_NODE)).await? else {
+            return Ok(Verdict::Ended(INVALID));
         };
+        let mut runs = [ours, theirs];
         let (mut taken, mut last) = (0, None);
         let ([ours, theirs], differences) = loop {
             let (states, differences) = self.rest(&runs).await?;

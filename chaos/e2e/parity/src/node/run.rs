@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io, time::Duration};
 
 use keelstone_client::{
-    constants::EVENT_BURST_MAX, ClientError, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
+    constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
 };
 use serde_json::{json, Value};
 use tokio::time::sleep;
@@ -36,14 +36,19 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Creates the namespace `name-node`, its objects and the pod.
-    pub async fn begin(cluster: &'a Cluster, node: &'static str, program: &Program, name: &str) -> ClientResult<Self> {
+    /// Creates the namespace `name-node`, its objects and the pod. `None` if the pod is invalid.
+    pub async fn begin(
+        cluster: &'a Cluster,
+        node: &'static str,
+        program: &Program,
+        name: &str,
+    ) -> io::Result<Option<Self>> {
         let namespace = format!("{name}-{node}");
-        cluster.api("namespaces").create(&json!({"metadata": {"name": namespace}}).into()).await?;
+        cluster.api("namespaces").create(&json!({"metadata": {"name": namespace}}).into()).await.map_err(failure)?;
         let run = Self { cluster, node, namespace, failing: BTreeSet::new(), refusal: None };
         for (resource, object) in &CATALOG.objects {
             match run.api(resource).create(&object.clone().into()).await {
-                Err(error) if !error.is_already_exists() => return Err(error),
+                Err(error) if !error.is_already_exists() => return Err(failure(error)),
                 _ => {}
             }
         }
@@ -53,27 +58,28 @@ impl<'a> Run<'a> {
         if items(&program.spec["volumes"]).any(|volume| volume["persistentVolumeClaim"].is_object()) {
             run.bind_claim().await?;
         }
-        run.api("pods").create(&run.named(&pod).into()).await?;
-        Ok(run)
+        match run.api("pods").create(&run.named(&pod).into()).await {
+            Err(error) if error.code() == 422 => Ok(None),
+            created => created.map(|_| Some(run)).map_err(failure),
+        }
     }
 
     /// A pod that came before the binding would report that it waits, depending on timing.
-    async fn bind_claim(&self) -> ClientResult<()> {
+    async fn bind_claim(&self) -> io::Result<()> {
         let [volume, claim] = CATALOG.storage.each_ref().map(|object| self.named(object));
         let path = text(&volume["spec"]["local"]["path"]);
-        Cluster::create_directory(path)
-            .map_err(|error| ClientError::Decode(format!("cannot create {path}: {error}")))?;
-        self.cluster.api("persistentvolumes").create(&volume.into()).await?;
+        Cluster::create_directory(path).map_err(|error| io::Error::other(format!("cannot create {path}: {error}")))?;
+        self.cluster.api("persistentvolumes").create(&volume.into()).await.map_err(failure)?;
         let claims = self.api("persistentvolumeclaims");
-        let mut claim = claims.create(&claim.into()).await?;
+        let mut claim = claims.create(&claim.into()).await.map_err(failure)?;
         for _ in 0..BINDING_POLLS_MAX {
             if claim.0["status"]["phase"] == "Bound" {
                 return Ok(());
             }
             sleep(BINDING_POLL_INTERVAL).await;
-            claim = claims.get(text(&claim.0["metadata"]["name"])).await?;
+            claim = claims.get(text(&claim.0["metadata"]["name"])).await.map_err(failure)?;
         }
-        Err(ClientError::OutcomeUnknown(format!("the claim in {} is still not bound", self.namespace)))
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("the claim in {} is still not bound", self.namespace)))
     }
 
     fn named(&self, object: &Value) -> Value {
