@@ -28,7 +28,10 @@ fn walk(schema: &Schema, is_open: bool, value: &Value, at: &Step) -> Result<(), 
                     Some(path) => Err(format!(".{path}: field not declared in schema")),
                     None => Ok(()),
                 },
-                _ if has_meta && (name == "apiVersion" || name == "kind") => Ok(()),
+                _ if has_meta && (name == "apiVersion" || name == "kind") => match below {
+                    Value::String(_) | Value::Null => Ok(()),
+                    _ => wrong(&at, &format!("expected string, got {below}")),
+                },
                 Some(field) => walk(field, is_open, below, &at),
                 None if is_open || schema.properties.is_empty() || matches!(schema.additional, Additional::Any) => {
                     Ok(())

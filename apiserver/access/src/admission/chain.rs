@@ -135,7 +135,8 @@ impl Admission {
             // Also on update: a client that replaces the list leaves out what was added to it.
             pod_defaults::add_tolerations(object, &self.config);
         }
-        if request.group.is_empty() && request.resource == "pods" && request.subresource == "resize" {
+        let is_resize = request.group.is_empty() && request.resource == "pods" && request.subresource == "resize";
+        if is_resize && limit_range::applies_to(old) {
             limit_range::add_defaults(request, object, &self.lister);
         }
         if request.operation != Operation::Create {

@@ -24,6 +24,11 @@ fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     ["containers", "initContainers"].into_iter().flat_map(|list| pod["spec"][list].as_array().into_iter().flatten())
 }
 
+/// False for an object that is being deleted: a range that came later must not keep anybody from removing finalizers.
+pub(super) fn applies_to(old: Option<&Value>) -> bool {
+    old.and_then(meta::deletion_timestamp).is_none()
+}
+
 /// Sets the default requests and limits on containers that have none.
 pub(super) fn add_defaults(request: &Request, pod: &mut Value, lister: &Arc<dyn Lister>) {
     let mut given = Vec::new();
@@ -68,9 +73,7 @@ pub(super) fn check(
     old: Option<&Value>,
     lister: &Arc<dyn Lister>,
 ) -> ApiResult<()> {
-    // A range that came later must not keep anybody from removing finalizers.
-    let is_deleted = old.and_then(meta::deletion_timestamp).is_some();
-    let Some(object) = object.filter(|_| !is_deleted) else { return Ok(()) };
+    let Some(object) = object.filter(|_| applies_to(old)) else { return Ok(()) };
     let resized = request.operation == Operation::Update && request.subresource == "resize";
     let pod = request.resource == "pods" && (resized || request.operation == Operation::Create);
     if !request.group.is_empty() || !(pod || request.resource == "persistentvolumeclaims") {

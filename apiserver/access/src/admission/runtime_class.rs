@@ -12,7 +12,8 @@ pub(super) async fn add_runtime_class(request: &Request, pod: &mut Value, lister
     const GROUP: &str = "node.k8s.io";
     let Some(spec) = pod.get_mut("spec").filter(|spec| spec.is_object()) else { return Ok(()) };
     let mut class = None;
-    if let Some(name) = spec["runtimeClassName"].as_str() {
+    // Validation refuses an empty name.
+    if let Some(name) = spec["runtimeClassName"].as_str().filter(|name| !name.is_empty()) {
         class = match lister.get(GROUP, "runtimeclasses", "", name) {
             Some(class) => Some(class),
             None => lister.get_fresh(GROUP, "runtimeclasses", "", name).await?,

@@ -102,7 +102,6 @@ impl Level for Pair<'_> {
             let existing = ours.body.first().filter(|_| ours.code != 201);
             let name = existing.map(|object| object["details"]["name"].as_str().unwrap_or(meta::name(object)));
             let before = name.and_then(|name| objects.get(name)).unwrap_or(&Value::Null);
-            let divergence = intended::hidden_divergence(step, &ours, before);
             let mismatch = Mismatch {
                 step,
                 codes: (ours.code, theirs.code),
@@ -111,6 +110,7 @@ impl Level for Pair<'_> {
                 before,
                 differences: &differences,
             };
+            let divergence = intended::hidden_divergence(&mismatch);
             if let Some(sentence) = intended::explain(&mismatch) {
                 return Ok(Verdict::Ended(sentence));
             }

@@ -103,13 +103,15 @@ impl DisruptionController {
         let mine = |uid: &str| uid == owner.uid;
         let scale = match (owner.api_version.as_str(), owner.kind.as_str()) {
             ("apps/v1", "ReplicaSet") => {
-                self.replica_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid())).and_then(|set| {
-                    let Some(owner) = controller_of(&set.metadata).filter(|owner| owner.kind == "Deployment") else {
-                        return Some((set.uid().to_owned(), set.spec.replicas));
-                    };
-                    let found =
-                        self.deployments.get_in(namespace, &owner.name).filter(|found| found.uid() == owner.uid)?;
-                    Some((found.uid().to_owned(), found.spec.replicas))
+                self.replica_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid())).map(|set| {
+                    let owner = controller_of(&set.metadata).filter(|owner| owner.kind == "Deployment");
+                    let deployment = owner.and_then(|owner| {
+                        self.deployments.get_in(namespace, &owner.name).filter(|found| found.uid() == owner.uid)
+                    });
+                    match deployment {
+                        Some(found) => (found.uid().to_owned(), found.spec.replicas),
+                        None => (set.uid().to_owned(), set.spec.replicas),
+                    }
                 })
             }
             ("apps/v1", "StatefulSet") => {

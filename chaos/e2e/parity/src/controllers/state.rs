@@ -19,10 +19,11 @@ const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediatel
 const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
+const RESUMED: &str = "A Job that is resumed while it is being deleted gets no `startTime`.";
 pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 7] = [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, SUSPENDED];
+pub const INTENDED: [&str; 8] = [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, RESUMED, SUSPENDED];
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -210,6 +211,9 @@ fn shown(kind: &str, object: &Value) -> Value {
         }
         // It depends on whether the garbage collector has deleted that revision before the controller's last pass.
         "StatefulSet" if meta::deletion_timestamp(object).is_some() => status["currentRevision"] = Value::Null,
+        "Job" if meta::deletion_timestamp(object).is_some() && is_resumed_unseen(object) => {
+            status["startTime"] = Value::Null;
+        }
         "CronJob" => {
             let active = status["active"].as_array().into_iter().flatten().map(|job| job["name"].to_string());
             status["active"] = active.collect::<BTreeSet<_>>().iter().map(|name| name.trim_matches('"')).collect();
@@ -227,6 +231,13 @@ fn shown(kind: &str, object: &Value) -> Value {
     }
     shown["status"] = status;
     without_zeros(shown).unwrap_or_default()
+}
+
+/// The case of [`RESUMED`]: the Job's controller has not acted on its spec.
+fn is_resumed_unseen(job: &Value) -> bool {
+    let is_suspended = |condition: &Value| condition["type"] == "Suspended" && condition["status"] == "True";
+    job["spec"]["suspend"] != true
+        && job["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_suspended))
 }
 
 /// A condition's type, and what it says.

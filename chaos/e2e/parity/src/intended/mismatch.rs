@@ -65,7 +65,9 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn owns_added_hosts(&self) -> bool {
-        self.differences.iter().all(|one| one.at.replace("~1", "/").ends_with(ADDED_HOSTS))
+        let places = || self.differences.iter().map(|one| one.at.replace("~1", "/"));
+        places().any(|at| at.ends_with(ADDED_HOSTS))
+            && places().all(|at| at.ends_with(ADDED_HOSTS) || at.ends_with("/f:annotations/."))
     }
 
     pub(super) fn hides_traffic_policy(&self) -> bool {
@@ -83,13 +85,14 @@ impl Mismatch<'_> {
         self.step.title == "metadata" && self.differences.iter().all(is_extra)
     }
 
-    pub(super) fn has_fractional_replicas(&self) -> bool {
+    pub(super) fn has_fractional_integer(&self) -> bool {
         // Only the checks of `scale` name a field with a leading dot.
         let is_whole_float = |cause: &Value| {
             let (pointer, body) = (text(&cause["field"]).replace('.', "/"), &self.step.body);
             pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
         };
-        self.codes.1 == 422 && all_causes(self.theirs, is_whole_float)
+        let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
+        self.codes.1 == 422 && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause))
     }
 
     pub(super) fn deletes_namespace_in_foreground(&self) -> bool {

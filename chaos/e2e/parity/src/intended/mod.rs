@@ -3,15 +3,14 @@
 mod mismatch;
 
 use keelstone_machinery::meta;
-use serde_json::Value;
 
 pub(crate) use self::mismatch::Mismatch;
-use crate::{program::Step, script::Answer};
 
 pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
 pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
 const EXTERNAL: &str = "A Service that gets the type `ExternalName` loses its `internalTrafficPolicy`.";
 const HOSTS: &str = "An Ingress that gets a new host or class also gets the annotation `keelstone.io/hosts-added`.";
+const LIFECYCLE: &str = "An empty container `lifecycle` is dropped.";
 pub(crate) const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
 
 /// The differences that [`crate::alike`] does not report.
@@ -31,15 +30,15 @@ type Test = fn(&Mismatch<'_>) -> bool;
 #[rustfmt::skip]
 const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.adds_bare_finalizer(), "A write to `status` cannot add a finalizer that has no domain."),
-    (|m| m.has_fractional_key() || m.has_fractional_replicas() || m.rewrites_fractional_data(),
-        "`2.0` counts as `2` in a merge key, in a custom object's number of replicas, and in immutable raw data."),
+    (|m| m.has_fractional_key() || m.has_fractional_integer() || m.rewrites_fractional_data(),
+        "`2.0` counts as `2` in a merge key, in a custom object's replicas and CEL rules, and in immutable raw data."),
     (|m| m.owns_added_hosts(), HOSTS),
     (|m| m.hides_traffic_policy(), EXTERNAL),
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
     (|m| m.omits_annotations(), "PartialObjectMetadata has the same annotations as the whole object."),
     (|m| m.deletes_namespace_in_foreground(),
         "`orphanDependents: false` means background deletion also for a namespace."),
-    (|m| m.owns_empty_lifecycle(), "An empty container `lifecycle` is dropped."),
+    (|m| m.owns_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
     (|m| m.creates_by_status(), "A write to the `status` of an object that does not exist gets a 404."),
     (|m| m.cannot_order(), ORDER),
@@ -76,8 +75,12 @@ pub(crate) fn explain(mismatch: &Mismatch<'_>) -> Option<&'static str> {
 }
 
 /// The intended difference after which the stored objects differ, although the responses are equal.
-pub(crate) fn hidden_divergence(step: &Step, ours: &Answer, before: &Value) -> Option<&'static str> {
-    let object = ours.body.first()?;
+pub(crate) fn hidden_divergence(
+    &Mismatch { step, ours: object, theirs, before, .. }: &Mismatch<'_>,
+) -> Option<&'static str> {
+    if theirs["spec"].to_string().contains(r#""lifecycle":{}"#) {
+        return Some(LIFECYCLE);
+    }
     let had_policy = [before, &step.body].iter().any(|one| one["spec"]["internalTrafficPolicy"].is_string());
     if object["spec"]["type"] == "ExternalName" && had_policy {
         return Some(EXTERNAL);
