@@ -60,7 +60,10 @@ pub fn put(object: &mut Value, mut condition: Value) {
             if text(old, "status") == text(&condition, "status") {
                 copy(&mut condition, old, "lastTransitionTime");
             }
-            *old = condition;
+            // The stored one may have more nulls, which must not cause a write.
+            if !check::same(old, &condition) {
+                *old = condition;
+            }
         }
         None => list.push(condition),
     }

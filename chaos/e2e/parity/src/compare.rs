@@ -85,6 +85,12 @@ impl Level for Pair<'_> {
                 theirs => theirs.map_err(|error| failed("kube-apiserver", error))?,
             };
             let (Some(ours), Some(theirs)) = (ours, theirs) else { continue };
+            if let Some(slow) = [&ours, &theirs].into_iter().find(|answer| has_timed_out(answer)) {
+                return Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    format!("`{}` got {}", case.title, slow.as_value()),
+                ));
+            }
             let worded = theirs.body.first().cloned().unwrap_or_default();
             let theirs = alike::without_wording(theirs);
             // Generated input reaches internal errors of any kind, so a refusal is enough. Recorded cases compare more.
@@ -145,9 +151,31 @@ fn removable(body: &Value) -> Vec<String> {
     pointers(body).into_iter().filter(|pointer| !body.is_array() || pointer.rfind('/') == Some(0)).collect()
 }
 
+/// Such a response says that the machine is busy, and nothing about the request.
+fn has_timed_out(answer: &Answer) -> bool {
+    let message = answer.body.first().and_then(|status| status["message"].as_str()).unwrap_or_default();
+    answer.code == 504
+        || answer.code == 500 && ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words))
+}
+
 /// kube-apiserver closes the connection if a request makes it panic.
 fn is_closed_connection(error: &io::Error) -> bool {
     let is_incomplete =
         error.get_ref().and_then(|error| error.downcast_ref()).is_some_and(hyper::Error::is_incomplete_message);
     is_incomplete || matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_no_answer_and_another_internal_error_is_one() {
+        let answer = |code, message| Answer { code, headers: Vec::new(), body: vec![json!({"message": message})] };
+        assert!(has_timed_out(&answer(504, "")));
+        assert!(has_timed_out(&answer(500, "Internal error occurred: resource quota evaluation timed out")));
+        assert!(!has_timed_out(&answer(500, "resource name may not be empty")));
+    }
 }
