@@ -54,3 +54,5 @@ pub const MATCH_CONDITIONS_MAX: usize = 64;
 pub(crate) const EVENT_BUCKETS_DEFAULT: usize = 4_096;
 /// A larger `cacheSize` is refused.
 pub(crate) const EVENT_BUCKETS_MAX: usize = 1 << 20;
+/// Comparing the tolerations of a pod and its RuntimeClass takes quadratic time. Above this, redundant ones stay.
+pub(crate) const MERGED_TOLERATIONS_MAX: usize = 256;

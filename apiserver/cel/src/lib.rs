@@ -10,6 +10,7 @@ pub mod constants;
 mod devices;
 mod estimate;
 mod facts;
+pub mod formats;
 mod issue;
 mod library;
 pub mod policy;

@@ -1,5 +1,6 @@
 //! The columns of a version in the Table form.
 
+use keelstone_machinery::meta;
 use serde_json::{json, Value};
 
 use crate::json_path::JsonPath;
@@ -62,6 +63,7 @@ fn cell(kind: &str, value: &Value, since: &dyn Fn(&str) -> String) -> Value {
         (_, Value::Null) => Value::Null,
         ("string", Value::String(_)) => value.clone(),
         ("string", value) => value.to_string().into(),
+        ("date", Value::String(time)) if !time.is_empty() && meta::parse_rfc3339(time).is_none() => "<invalid>".into(),
         ("date", Value::String(time)) => since(time).into(),
         ("integer", Value::Number(number)) if number.is_f64() => (number.as_f64().unwrap_or_default() as i64).into(),
         ("integer" | "number", Value::Number(_)) | ("boolean", Value::Bool(_)) => value.clone(),
@@ -81,9 +83,11 @@ mod tests {
             {"name": "Wrong", "type": "boolean", "jsonPath": ".spec.size"},
             {"name": "Made", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
             {"name": "None", "type": "string", "jsonPath": ".spec.none"}]}));
-        let object = json!({"metadata": {"name": "a", "creationTimestamp": "t"}, "spec": {"size": 3.0}});
-        let row = columns.row(&object, &|time| format!("since {time}"));
-        assert_eq!(row, [json!("a"), json!(3), json!("3.0"), json!(null), json!("since t"), json!(null)]);
+        let object =
+            json!({"metadata": {"name": "a", "creationTimestamp": "2002-02-02T00:00:00Z"}, "spec": {"size": 3.0}});
+        let row = columns.row(&object, &|time| format!("since {time:.4}"));
+        assert_eq!(row, [json!("a"), json!(3), json!("3.0"), json!(null), json!("since 2002"), json!(null)]);
+        assert_eq!(cell("date", &json!("x"), &str::to_owned), "<invalid>");
         assert_eq!(columns.definitions()[2]["priority"], 1);
         assert_eq!(columns.definitions().len(), 6);
         assert_eq!(Columns::read(&json!({})).definitions()[1]["name"], "Age");

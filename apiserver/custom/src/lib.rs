@@ -10,7 +10,6 @@ pub mod constants;
 mod defaults;
 pub mod definition;
 mod embedded;
-mod formats;
 mod json_path;
 mod lists;
 mod openapi;
@@ -28,5 +27,7 @@ pub use version::{is_terminating, served, stored, Version};
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]
 pub mod parsers {
-    pub use crate::{formats::has as has_format, json_path::JsonPath};
+    pub use keelstone_cel::formats::has as has_format;
+
+    pub use crate::json_path::JsonPath;
 }

@@ -19,7 +19,7 @@ pub fn object(schema: &Schema, object: &mut Value) -> Result<Vec<String>, String
     let mut unknown = Vec::new();
     codec::whole_floats_to_integers(object);
     if let Some(map) = object.as_object_mut() {
-        fields(Some(schema), true, map, &Step::Root, &mut unknown);
+        fields(Some(schema), schema.preserve, true, map, &Step::Root, &mut unknown);
     }
     embedded::read(schema, true, object, &Step::Root, &mut unknown)?;
     unknown.sort();
@@ -29,39 +29,40 @@ pub fn object(schema: &Schema, object: &mut Value) -> Result<Vec<String>, String
 /// Prunes a value that is no object of its own: a default.
 pub fn part(schema: &Schema, part: &mut Value) -> Vec<String> {
     let mut unknown = Vec::new();
-    walk(Some(schema), part, &Step::Root, &mut unknown);
+    walk(Some(schema), false, part, &Step::Root, &mut unknown);
     unknown
 }
 
-fn walk(schema: Option<&Schema>, value: &mut Value, at: &Step, unknown: &mut Vec<String>) {
+/// `is_open`: the value is an item of a list that preserves unknown fields.
+fn walk(schema: Option<&Schema>, is_open: bool, value: &mut Value, at: &Step, unknown: &mut Vec<String>) {
+    let is_open = is_open || schema.is_some_and(|schema| schema.preserve);
     match value {
-        Value::Object(map) => fields(schema, schema.is_some_and(|s| s.embedded), map, at, unknown),
+        Value::Object(map) => fields(schema, is_open, schema.is_some_and(|s| s.embedded), map, at, unknown),
         Value::Array(list) => {
             let items = schema.and_then(|schema| schema.items.as_deref());
             for (index, item) in list.iter_mut().enumerate() {
-                // A list that preserves unknown fields and has no schema for its items keeps the items as they are.
-                if items.is_some() || !schema.is_some_and(|schema| schema.preserve) {
-                    walk(items, item, &Step::Index(at, index), unknown);
-                }
+                walk(items, is_open, item, &Step::Index(at, index), unknown);
             }
         }
         _ => {}
     }
 }
 
-fn fields(schema: Option<&Schema>, has_meta: bool, map: &mut Map<String, Value>, at: &Step, unknown: &mut Vec<String>) {
+fn fields(
+    schema: Option<&Schema>,
+    is_open: bool,
+    has_meta: bool,
+    map: &mut Map<String, Value>,
+    at: &Step,
+    unknown: &mut Vec<String>,
+) {
     map.retain(|name, below| {
-        if has_meta && META.contains(&name.as_str()) {
-            return true;
-        }
         let step = Step::Field(at, name);
-        match schema {
-            Some(Schema { properties, .. }) if properties.contains_key(name) => {
-                walk(properties.get(name), below, &step, unknown);
-            }
-            Some(Schema { additional: Additional::Of(inner), .. }) => walk(Some(inner), below, &step, unknown),
-            Some(Schema { preserve: true, .. }) => {}
-            Some(Schema { additional: Additional::Any, .. }) => walk(None, below, &step, unknown),
+        match schema.map(|schema| (schema.field(name), &schema.additional)) {
+            _ if has_meta && META.contains(&name.as_str()) => {}
+            Some((Some(inner), _)) => walk(Some(inner), false, below, &step, unknown),
+            _ if is_open => {}
+            Some((None, Additional::Any)) => walk(None, false, below, &step, unknown),
             _ => {
                 unknown.push(step.path(true));
                 return false;

@@ -1,5 +1,6 @@
 //! Whether values are what their schema asks for, in the words of the original.
 
+use keelstone_cel::formats;
 use keelstone_machinery::{
     facts::ListType,
     field::{Causes, Path, Step},
@@ -7,9 +8,14 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use crate::{
-    formats, lists,
+    lists,
     schema::{Additional, Bounds, Schema},
 };
+
+/// Above this, a float cannot hold every integer.
+const EXACT_FLOAT_MAX: f64 = ((1_u64 << 53) - 1) as f64;
+/// The relative error that `multipleOf` allows, because 0.3 is no exact multiple of 0.1 in binary.
+const MULTIPLE_ERROR_MAX: f64 = 1e-9;
 
 /// Errors of a value. What an update leaves as it is in `old` may be wrong: the rule may be newer than the object.
 pub fn check(schema: &Schema, value: &Value, old: Option<&Value>, at: &Step, causes: &mut Causes) {
@@ -73,7 +79,7 @@ fn type_of(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() => "number",
+        Value::Number(number) if !number.is_i64() => "number",
         Value::Number(_) => "integer",
         Value::String(_) => "string",
         Value::Array(_) => "array",
@@ -84,7 +90,7 @@ fn type_of(value: &Value) -> &'static str {
 fn check_type(schema: &Schema, value: &Value, at: &Step, causes: &mut Causes) {
     let wanted = if schema.int_or_string { "integer,string" } else { schema.kind.as_str() };
     let given = type_of(value);
-    let is_whole = || value.as_f64().is_some_and(|number| number.fract() == 0.0);
+    let is_whole = || value.as_f64().is_some_and(|number| number.fract() == 0.0 && number.abs() <= EXACT_FLOAT_MAX);
     let fits = match (wanted, given) {
         ("", _) => true,
         (_, "null") => schema.nullable,
@@ -135,7 +141,7 @@ fn check_number(schema: &Schema, value: &Value, at: &Step, causes: &mut Causes) 
         let detail = format!("Checked value must be of type {kind} with format {format} in {}", at.path(true));
         causes.invalid(&Path::root(), "", &detail);
     }
-    if let Some(factor) = checks.multiple_of.filter(|factor| (number / factor).fract() != 0.0) {
+    if let Some(factor) = checks.multiple_of.filter(|factor| !is_multiple(value, *factor)) {
         invalid(at, value.clone(), &format!("should be a multiple of {factor}"), causes);
     }
     let than = |exclusive| if exclusive { "than" } else { "than or equal to" };
@@ -147,6 +153,14 @@ fn check_number(schema: &Schema, value: &Value, at: &Step, causes: &mut Causes) 
     if let Some(max) = checks.maximum.filter(is_above) {
         invalid(at, value.clone(), &format!("should be less {} {max}", than(checks.exclusive_maximum)), causes);
     }
+}
+
+fn is_multiple(value: &Value, factor: f64) -> bool {
+    if let Some(integer) = value.as_i64().filter(|_| factor.fract() == 0.0) {
+        return integer.checked_rem(factor as i64) == Some(0);
+    }
+    let times = value.as_f64().unwrap_or_default() / factor;
+    (times - times.round()).abs() <= MULTIPLE_ERROR_MAX * times.round().abs()
 }
 
 fn check_count(bounds: Bounds, count: usize, what: &str, at: &Step, causes: &mut Causes) {

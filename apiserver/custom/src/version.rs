@@ -2,6 +2,7 @@ use keelstone_cel::Rules;
 use keelstone_machinery::{
     facts::Facts,
     field::{Causes, Path, Step},
+    gvk::version_preference,
     kept, meta,
     openapi::SELECTABLE_FIELDS,
     schema::{unknown_fields, CustomFields},
@@ -50,7 +51,7 @@ impl Version {
             columns: Columns::read(version),
             scale: Scale::read(&version["subresources"]),
             fields: kept::texts(selectable.iter().map(|path| path.trim_start_matches('.'))),
-            deprecation: deprecation(info, version),
+            deprecation: deprecation(info, definition, version),
             paths: selectable.iter().map(|path| JsonPath::read(path)).collect(),
             facts: ownership::facts(&schema, &info.gvk()),
             rules: Rules::compile(json),
@@ -97,7 +98,14 @@ impl Version {
             values::check(&self.schema, new, Some(old), &Step::Root, &mut found);
             embedded::check(&self.schema, new, &Path::root(), &mut found);
         } else if let (Some(status), Some(schema)) = (new.get("status"), self.schema.field("status")) {
-            values::check(schema, status, old.get("status"), &Step::Field(&Step::Root, "status"), &mut found);
+            let mut of_status = Causes::new();
+            values::check(schema, status, old.get("status"), &Step::Field(&Step::Root, "status"), &mut of_status);
+            for mut cause in of_status.into_vec() {
+                if !cause.field.starts_with("status") {
+                    cause.field = "status".into();
+                }
+                found.push(cause);
+            }
         }
         self.scale.iter().for_each(|scale| scale.check(new, only_status, &mut found));
         let mut before = Causes::new();
@@ -204,9 +212,15 @@ fn info(definition: &Value, version: &Value) -> &'static ResourceInfo {
     })
 }
 
-fn deprecation(info: &ResourceInfo, version: &Value) -> Option<String> {
+fn deprecation(info: &ResourceInfo, definition: &Value, version: &Value) -> Option<String> {
     let given = version["deprecationWarning"].as_str().map(str::to_owned);
-    let made = || format!("{} {} is deprecated", info.gvk().api_version(), info.kind);
+    let made = || {
+        let current = served(definition).into_iter().filter(|other| other["deprecated"] != true);
+        let newest = current.filter_map(|other| other["name"].as_str()).max_by_key(|name| version_preference(name));
+        let newer = newest.filter(|name| version_preference(name) > version_preference(info.version));
+        let advice = newer.map(|name| format!("; use {}/{name} {}", info.group, info.kind)).unwrap_or_default();
+        format!("{} {} is deprecated{advice}", info.gvk().api_version(), info.kind)
+    };
     (version["deprecated"] == true).then(|| given.unwrap_or_else(made))
 }
 

@@ -46,6 +46,22 @@ pub fn api_version(group: &str, version: &str) -> String {
     }
 }
 
+/// Clients should prefer the highest: v10 before v2 before v2beta1 before v1beta2 before v1alpha1, then all others.
+pub fn version_preference(version: &str) -> (u8, u32, u32) {
+    let number = |text: &str| text.parse::<u32>().ok();
+    let stages = [("beta", 2), ("alpha", 1)];
+    let read = || {
+        let rest = version.strip_prefix('v')?;
+        if let Some(major) = number(rest) {
+            return Some((3, major, 0));
+        }
+        let (stage, (major, minor)) =
+            stages.into_iter().find_map(|(name, stage)| Some((stage, rest.split_once(name)?)))?;
+        Some((stage, number(major)?, number(minor)?))
+    };
+    read().unwrap_or_default()
+}
+
 impl GroupVersionKind {
     pub fn new(group: &str, version: &str, kind: &str) -> Self {
         Self { group: group.into(), version: version.into(), kind: kind.into() }

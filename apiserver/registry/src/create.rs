@@ -23,7 +23,11 @@ impl ResourceStore {
     ) -> ApiResult<StoredObject> {
         self.check_new()?;
         self.check_identity(namespace, None, &mut object)?;
-        let has_version = !matches!(meta::resource_version(&object), "" | "0");
+        let has_version = meta::resource_version(&object).parse::<u64>().is_ok_and(|version| version > 0);
+        // Neither admission nor the record of owners may see what a copy of another object has there.
+        for field in ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
+            meta::set(&mut object, field, Value::Null);
+        }
         self.fill_defaults(&mut object)?;
         self.track_new(request, &mut object).await;
         hook.mutate(Operation::Create, &mut object, None).await?;
@@ -38,8 +42,7 @@ impl ResourceStore {
                 meta::set_name(&mut attempt, &name);
                 hook.name_generated(&mut attempt).await?;
             }
-            let attempt = self.prepare_new(request, attempt)?;
-            hook.warn(self.resource.warnings(&attempt, None));
+            let attempt = self.prepare_new(request, attempt, hook)?;
             hook.validate(Operation::Create, Some(&attempt), None).await?;
             // Kubernetes checks this in its storage, so a refusal by admission comes first, and a dry run passes.
             if has_version && !request.dry_run {
@@ -91,14 +94,21 @@ impl ResourceStore {
     }
 
     /// A new object as it will be stored: its system fields, strategy and validation.
-    pub(crate) fn prepare_new(&self, request: &WriteRequest, mut object: Value) -> ApiResult<Value> {
+    pub(crate) fn prepare_new(
+        &self,
+        request: &WriteRequest,
+        mut object: Value,
+        hook: &dyn WriteHook,
+    ) -> ApiResult<Value> {
         meta::set_uid(&mut object, &self.env.random().uuid());
         meta::set_creation_timestamp(&mut object, &self.now());
         let context = self.context(request);
+        hook.warn(self.resource.warnings_as_sent(&object));
         strategy::prepare_new(&*self.resource, &context, &mut object);
         let mut causes = strategy::check_new(&*self.resource, &object);
         self.resource.validate_writer(&context, &object, None, &mut causes);
         self.invalid_if_any(&object, causes)?;
+        hook.warn(self.resource.warnings(&object, None));
         Ok(object)
     }
 

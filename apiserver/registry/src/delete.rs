@@ -181,7 +181,7 @@ impl Step<'_> {
         // The garbage collector does not watch Events, so it would never remove its finalizer from one.
         let info = self.store.info();
         let is_event = info.plural == "events" && ["", "events.k8s.io"].contains(&info.group);
-        self.options.propagation_policy.or(default).filter(|_| !is_event)
+        is_event.then_some(Propagation::Background).or(self.options.propagation_policy).or(default)
     }
 
     /// The grace period that the client asks for. A negative one counts as the shortest possible.

@@ -106,6 +106,11 @@ pub trait Resource: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Warnings about what [`Resource::prepare_for_create`] will change. They are also sent if the object is invalid.
+    fn warnings_as_sent(&self, _object: &Value) -> Vec<String> {
+        Vec::new()
+    }
+
     /// True if a change from `old` to `new` raises metadata.generation, for kinds that have one.
     fn generation_changes(&self, new: &Value, old: &Value) -> bool {
         new.get("spec") != old.get("spec")

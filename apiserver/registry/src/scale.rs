@@ -62,7 +62,7 @@ impl ResourceStore {
     /// The object with what a Scale says.
     ///
     /// # Errors
-    /// 400 for the Scale of another object; 422 for a negative number.
+    /// 400 for a Scale with another name; 409 for one with another UID; 422 for a negative number.
     pub fn with_scale(&self, name: &str, current: &Value, scale: &Value) -> ApiResult<Value> {
         let given = meta::name(scale);
         if !given.is_empty() && given != name {
@@ -73,6 +73,7 @@ impl ResourceStore {
         if !matches!(meta::kind(scale), "" | "Scale") {
             return Err(ApiStatus::bad_request(format!("expected a Scale, got a {}", meta::kind(scale))));
         }
+        self.check_uid(name, scale, Some(current))?;
         let replicas = match &scale["spec"]["replicas"] {
             Value::Null => Some(0),
             value => value.as_i64(),

@@ -85,7 +85,7 @@ fn keep_system_fields(new: &mut Value, old: &Value) {
     for key in ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"] {
         let stored = of(key);
         let wins = key.ends_with("Timestamp") && !stored.is_null();
-        if wins || new["metadata"].get(key).is_none_or(Value::is_null) {
+        if wins || new["metadata"].get(key).is_none_or(|given| given.is_null() || given == "") {
             meta::set(new, key, stored);
         }
     }

@@ -42,9 +42,7 @@ impl ResourceStore {
         hook: &dyn WriteHook,
     ) -> ApiResult<Written> {
         self.check_identity(namespace, Some(name), &mut object)?;
-        let uid = Some(meta::uid(&object)).filter(|uid| !uid.is_empty()).map(str::to_owned);
-        let preconditions = Preconditions { uid, resource_version: None };
-        let make = move |_: Option<&Value>| Ok(object.clone());
+        let make = move |current: Option<&Value>| self.check_uid(name, &object, current).map(|()| object.clone());
         let creates = self.resource.allows_create_on_update() && request.subresource.is_empty();
         let step = Step {
             store: self,
@@ -58,7 +56,7 @@ impl ResourceStore {
             old: None,
             last: None,
         };
-        self.run_update(step, &preconditions).await
+        self.run_update(step).await
     }
 
     /// Changes an object by a function of its current state. A conflict is only reported if the patch itself
@@ -105,7 +103,17 @@ impl ResourceStore {
     ) -> ApiResult<Written> {
         let creates = owners != Owners::Tracked && request.subresource.is_empty();
         let step = Step { store: self, request, namespace, name, make, owners, creates, hook, old: None, last: None };
-        self.run_update(step, &Preconditions::default()).await
+        self.run_update(step).await
+    }
+
+    /// The UID that a client sends is a precondition.
+    pub(crate) fn check_uid(&self, name: &str, sent: &Value, current: Option<&Value>) -> ApiResult<()> {
+        let (wanted, actual) = (meta::uid(sent), current.map_or("", meta::uid));
+        if wanted.is_empty() || wanted == actual {
+            return Ok(());
+        }
+        let why = format!("Precondition failed: UID in precondition: {wanted}, UID in object meta: {actual}");
+        Err(ApiStatus::conflict(&self.group_resource, name, &why))
     }
 
     pub(crate) async fn track(&self, request: &WriteRequest, old: Option<&Value>, new: &mut Value) {
@@ -132,11 +140,11 @@ impl ResourceStore {
         Ok(self.patch(request, namespace, name, &patch, hook).await?.object)
     }
 
-    async fn run_update(&self, mut step: Step<'_>, preconditions: &Preconditions) -> ApiResult<Written> {
+    async fn run_update(&self, mut step: Step<'_>) -> ApiResult<Written> {
         let key = self.key(step.namespace, step.name)?;
         let (hook, dry_run) = (step.hook, step.request.dry_run);
         fault::pause(Point::RegistryUpdate).await;
-        let outcome = self.storage.update(&key, preconditions, &mut step, dry_run).await?;
+        let outcome = self.storage.update(&key, &Preconditions::default(), &mut step, dry_run).await?;
         let old = step.old.take();
         let (operation, object, created) = match &outcome {
             Outcome::Created(object) => (Some(Operation::Create), object.clone(), true),
@@ -201,8 +209,12 @@ impl Step<'_> {
         self.hook.may_create().await?;
         let mut object = self.made(None).await?;
         store.check_identity(self.namespace, Some(self.name), &mut object)?;
-        if self.owners != Owners::Tracked && !matches!(meta::resource_version(&object), "" | "0") {
-            return Err(ApiStatus::conflict_modified(&store.group_resource, self.name));
+        // Controllers send the UID so that a late apply does not bring back a deleted object.
+        let uid = meta::uid(&object);
+        if !uid.is_empty() {
+            let why =
+                format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
+            return Err(ApiStatus::conflict(&store.group_resource, self.name, &why));
         }
         store.fill_defaults(&mut object)?;
         if self.owners == Owners::Tracked {
@@ -210,8 +222,7 @@ impl Step<'_> {
         }
         self.hook.mutate(Operation::Create, &mut object, None).await?;
         store.fill_defaults(&mut object)?;
-        let object = store.prepare_new(self.request, object)?;
-        self.hook.warn(store.resource.warnings(&object, None));
+        let object = store.prepare_new(self.request, object, self.hook)?;
         self.hook.validate(Operation::Create, Some(&object), None).await?;
         Ok(Verdict::Write { ttl_s: store.resource.ttl_s(&object), object })
     }

@@ -225,28 +225,12 @@ fn by_group<'a>(resources: &[&'a ResourceInfo]) -> IndexMap<&'a str, Versions<'a
     }
     groups.sort_by(|a, _, b, _| group_priority(b).cmp(&group_priority(a)).then(a.cmp(b)));
     for versions in groups.values_mut() {
-        versions.sort_by(|a, _, b, _| preference(b).cmp(&preference(a)).then(a.cmp(b)));
+        versions.sort_by(|a, _, b, _| gvk::version_preference(b).cmp(&gvk::version_preference(a)).then(a.cmp(b)));
         for resources in versions.values_mut() {
             resources.sort_by_key(|r| r.plural);
         }
     }
     groups
-}
-
-/// Clients should prefer the highest: v10 before v2 before v2beta1 before v1beta2 before v1alpha1, then all others.
-fn preference(version: &str) -> (u8, u32, u32) {
-    let number = |text: &str| text.parse::<u32>().ok();
-    let stages = [("beta", 2), ("alpha", 1)];
-    let read = || {
-        let rest = version.strip_prefix('v')?;
-        if let Some(major) = number(rest) {
-            return Some((3, major, 0));
-        }
-        let (stage, (major, minor)) =
-            stages.into_iter().find_map(|(name, stage)| Some((stage, rest.split_once(name)?)))?;
-        Some((stage, number(major)?, number(minor)?))
-    };
-    read().unwrap_or_default()
 }
 
 fn api_versions(address: &str) -> Value {
@@ -353,7 +337,7 @@ mod tests {
     #[test]
     fn stable_versions_come_first() {
         let mut versions = ["foo1", "v1alpha1", "v1", "v1beta2", "v10", "v2beta1", "v2", "v1beta1"];
-        versions.sort_by_key(|version| std::cmp::Reverse(preference(version)));
+        versions.sort_by_key(|version| std::cmp::Reverse(gvk::version_preference(version)));
         assert_eq!(versions, ["v10", "v2", "v1", "v2beta1", "v1beta2", "v1beta1", "v1alpha1", "foo1"]);
     }
 }

@@ -20,7 +20,7 @@ pub(crate) fn trim_pod(pod: &mut Pod) {
             Container { name, image, ports, resources, restart_policy, restart_policy_rules, ..Container::default() };
     }
     let Some(status) = &mut pod.status else { return };
-    let is_redundant = repeats_requests(status, spec);
+    let is_redundant = repeats_spec(status, spec);
     if is_redundant {
         (status.allocated_resources, status.resources) = (None, None);
     }
@@ -33,8 +33,8 @@ pub(crate) fn trim_pod(pod: &mut Pod) {
     }
 }
 
-/// Whether the resources in the status tell the scheduler nothing beyond the containers' requests. They do during a resize.
-fn repeats_requests(status: &PodStatus, spec: &PodSpec) -> bool {
+/// Whether the resources in the status tell the scheduler and quotas nothing beyond the spec. They do during a resize.
+fn repeats_spec(status: &PodStatus, spec: &PodSpec) -> bool {
     let containers = || spec.containers.iter().chain(spec.init_containers.iter().flatten());
     let mut statuses = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
     let sum = |name: &str| {
@@ -46,10 +46,18 @@ fn repeats_requests(status: &PodStatus, spec: &PodSpec) -> bool {
         && status.conditions.iter().flatten().all(|condition| !condition.type_.starts_with("PodResize"))
         && of_pod.all(|(name, amount)| Quantity::parse(&amount.0).is_ok_and(|amount| amount <= sum(name)))
         && statuses.all(|status| {
-            let asked =
-                containers().find(|container| container.name == status.name).and_then(|c| requests(&c.resources));
-            status.allocated_resources.iter().chain(requests(&status.resources)).all(|given| Some(given) == asked)
+            let asked = containers().find(|container| container.name == status.name).map_or(&None, |c| &c.resources);
+            status
+                .allocated_resources
+                .iter()
+                .chain(requests(&status.resources))
+                .all(|given| Some(given) == requests(asked))
+                && limits(&status.resources).is_none_or(|given| Some(given) == limits(asked))
         })
+}
+
+fn limits(resources: &Option<ResourceRequirements>) -> Option<&BTreeMap<String, resource::Quantity>> {
+    resources.as_ref()?.limits.as_ref()
 }
 
 fn requests(resources: &Option<ResourceRequirements>) -> Option<&BTreeMap<String, resource::Quantity>> {
@@ -89,6 +97,7 @@ mod tests {
             ("/status/resources/requests/cpu", json!("2"), true),
             ("/status/containerStatuses/0/allocatedResources/cpu", json!("2"), true),
             ("/status/containerStatuses/0/resources/requests/cpu", json!("2"), true),
+            ("/status/containerStatuses/0/resources", json!({"limits": {"cpu": "2"}}), true),
         ] {
             let mut whole = settled.clone();
             *whole.pointer_mut(pointer).unwrap() = value;

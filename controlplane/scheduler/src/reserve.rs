@@ -140,7 +140,7 @@ impl Reservation {
             }
             claim = match self.try_write(claim.clone(), share).await {
                 Ok(written) => written,
-                Err(error) if error.is_conflict() || error.is_outcome_unknown() => {
+                Err(error) if error.is_conflict() || error.is_not_found() || error.is_outcome_unknown() => {
                     let now = self.read_after(&claim, &error).await;
                     now.ok_or_else(|| format!("claim {key} is gone"))?
                 }
@@ -212,7 +212,7 @@ impl Reservation {
                 }
                 let now = match self.client.resource::<ResourceClaim>().update_status(&claim).await {
                     Ok(written) => Some(written),
-                    Err(error) if error.is_conflict() || error.is_outcome_unknown() => {
+                    Err(error) if error.is_conflict() || error.is_not_found() || error.is_outcome_unknown() => {
                         self.read_after(&claim, &error).await
                     }
                     Err(error) => {

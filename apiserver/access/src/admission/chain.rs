@@ -134,6 +134,7 @@ impl Admission {
         if request.is("", "pods") {
             // Also on update: a client that replaces the list leaves out what was added to it.
             pod_defaults::add_tolerations(object, &self.config);
+            old.into_iter().for_each(|old| pod_defaults::keep_priority(object, old));
         }
         let is_resize = request.group.is_empty() && request.resource == "pods" && request.subresource == "resize";
         if is_resize && limit_range::applies_to(old) {
@@ -190,6 +191,8 @@ impl Admission {
             if let Some(rate) = &self.event_rate {
                 rate.check(request, object, self.env.now())?;
             }
+            pod_defaults::check_class(request, object, old, &self.lister)?;
+            runtime_class::check(request, object, &self.lister).await?;
             pod_resize::check(request, object, old, &self.lister).await?;
         }
         ingress_proxy::check(request, object, old)?;

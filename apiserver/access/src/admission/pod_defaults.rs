@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use keelstone_machinery::status::ApiResult;
+use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
 
 use super::{AdmissionConfig, Request};
-use crate::Lister;
+use crate::{Listed, Lister};
+
+const GROUP: &str = "scheduling.k8s.io";
 
 /// Adds the default tolerations for not-ready and unreachable nodes, unless the pod has its own.
 pub(super) fn add_tolerations(pod: &mut Value, config: &AdmissionConfig) {
@@ -33,9 +35,42 @@ fn tolerates(toleration: &Value, key: &str) -> bool {
     effect_matches && (text("key") == key || text("key").is_empty())
 }
 
+/// Concurrent writes can leave several.
+fn default_class(lister: &Arc<dyn Lister>) -> Option<Listed> {
+    let classes = lister.list(GROUP, "priorityclasses", None).into_iter();
+    classes.filter(|class| class["globalDefault"] == true).min_by_key(|class| class["value"].as_i64().unwrap_or(0))
+}
+
+/// Refuses a second default PriorityClass. One that is already stored can still be updated.
+pub(super) fn check_class(
+    request: &Request,
+    class: &Value,
+    old: Option<&Value>,
+    lister: &Arc<dyn Lister>,
+) -> ApiResult<()> {
+    let is_default = |class: &Value| class["globalDefault"] == true;
+    if !request.is(GROUP, "priorityclasses") || !is_default(class) || old.is_some_and(is_default) {
+        return Ok(());
+    }
+    let Some(other) = default_class(lister).filter(|other| meta::name(other) != meta::name(class)) else {
+        return Ok(());
+    };
+    let name = meta::name(&other);
+    Err(request.forbidden(&format!("PriorityClass {name} is already marked as default. Only one default can exist")))
+}
+
+/// An update with the pod's original manifest lacks what [`add_priority`] has added.
+pub(super) fn keep_priority(pod: &mut Value, old: &Value) {
+    for field in ["priority", "preemptionPolicy"] {
+        if let (Some(known), Some(spec)) = (old["spec"].get(field), pod.get_mut("spec").and_then(Value::as_object_mut))
+        {
+            spec.entry(field).or_insert_with(|| known.clone());
+        }
+    }
+}
+
 /// Resolves `priorityClassName` to `priority`. Without a class: the default PriorityClass, or 0.
 pub(super) async fn add_priority(request: &Request, pod: &mut Value, lister: &Arc<dyn Lister>) -> ApiResult<()> {
-    const GROUP: &str = "scheduling.k8s.io";
     let spec = &mut pod["spec"];
     if !spec.is_object() {
         return Ok(());
@@ -45,8 +80,7 @@ pub(super) async fn add_priority(request: &Request, pod: &mut Value, lister: &Ar
         "system-node-critical" => (None, 2_000_001_000),
         "system-cluster-critical" => (None, 2_000_000_000),
         "" => {
-            let classes = lister.list(GROUP, "priorityclasses", None);
-            let default = classes.into_iter().find(|class| class["globalDefault"] == true);
+            let default = default_class(lister);
             let value = default.as_ref().and_then(|class| class["value"].as_i64()).unwrap_or(0);
             if let Some(class) = &default {
                 spec["priorityClassName"] = class["metadata"]["name"].clone();
@@ -72,9 +106,13 @@ pub(super) async fn add_priority(request: &Request, pod: &mut Value, lister: &Ar
         return Err(request.forbidden(&text.replace("{}", &value.to_string())));
     }
     spec["priority"] = json!(value);
-    if spec["preemptionPolicy"].is_null() {
-        let policy = class.as_ref().and_then(|c| c["preemptionPolicy"].as_str()).unwrap_or("PreemptLowerPriority");
-        spec["preemptionPolicy"] = json!(policy);
+    let policy = class.as_ref().and_then(|c| c["preemptionPolicy"].as_str()).unwrap_or("PreemptLowerPriority");
+    if let Some(given) = spec["preemptionPolicy"].as_str().filter(|given| *given != policy) {
+        return Err(request.forbidden(&format!(
+            "the string value of PreemptionPolicy ({given}) must not be provided in pod spec; priority admission \
+             controller computed {policy} from the given PriorityClass name"
+        )));
     }
+    spec["preemptionPolicy"] = json!(policy);
     Ok(())
 }

@@ -2,50 +2,54 @@
 
 use std::sync::Arc;
 
-use keelstone_machinery::{quantity::Quantity, status::ApiResult};
+use keelstone_machinery::{amounts, status::ApiResult};
 use serde_json::Value;
 
-use super::Request;
-use crate::Lister;
+use super::{Operation, Request};
+use crate::{constants::MERGED_TOLERATIONS_MAX, Listed, Lister};
 
 pub(super) async fn add_runtime_class(request: &Request, pod: &mut Value, lister: &Arc<dyn Lister>) -> ApiResult<()> {
-    const GROUP: &str = "node.k8s.io";
-    let Some(spec) = pod.get_mut("spec").filter(|spec| spec.is_object()) else { return Ok(()) };
-    let mut class = None;
-    // Validation refuses an empty name.
-    if let Some(name) = spec["runtimeClassName"].as_str().filter(|name| !name.is_empty()) {
-        class = match lister.get(GROUP, "runtimeclasses", "", name) {
-            Some(class) => Some(class),
-            None => lister.get_fresh(GROUP, "runtimeclasses", "", name).await?,
-        };
-        if class.is_none() {
-            return Err(request.forbidden(&format!("pod rejected: RuntimeClass {name:?} not found")));
+    let Some(class) = find(request, pod, lister).await? else { return Ok(()) };
+    let (spec, overhead) = (&mut pod["spec"], &class["overhead"]["podFixed"]);
+    if overhead.is_object() {
+        if amounts::read(&spec["overhead"]).is_empty() {
+            spec["overhead"] = overhead.clone();
         }
+        check_overhead(request, spec, overhead)?;
     }
-    let class = class.as_ref().map_or(&Value::Null, |class| &***class);
-    add_overhead(spec, &class["overhead"]["podFixed"]).map_err(|text| request.forbidden(text))?;
     add_scheduling(spec, &class["scheduling"]).map_err(|text| request.forbidden(&text))
 }
 
-fn add_overhead(spec: &mut Value, overhead: &Value) -> Result<(), &'static str> {
-    let given = spec["overhead"].as_object().filter(|given| !given.is_empty());
-    match (given, overhead.as_object()) {
-        (None, None) => Ok(()),
-        (Some(_), None) => Err("pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"),
-        (Some(given), Some(wanted)) => {
-            let amount = |value: Option<&Value>| value.and_then(|value| Quantity::from_value(value).ok());
-            let same = given.len() == wanted.len()
-                && wanted.iter().all(|(name, value)| amount(Some(value)) == amount(given.get(name)));
-            same.then_some(()).ok_or("pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead")
-        }
-        (None, Some(_)) => {
-            spec["overhead"] = overhead.clone();
-            Ok(())
-        }
+/// A new pod has the overhead of its class, also after the webhooks.
+pub(super) async fn check(request: &Request, pod: &Value, lister: &Arc<dyn Lister>) -> ApiResult<()> {
+    if !request.is("", "pods") || request.operation != Operation::Create {
+        return Ok(());
     }
+    let class = find(request, pod, lister).await?;
+    check_overhead(request, &pod["spec"], class.as_ref().map_or(&Value::Null, |class| &class["overhead"]["podFixed"]))
 }
 
-/// Merges the class's node selector and tolerations into the pod.
+async fn find(request: &Request, pod: &Value, lister: &Arc<dyn Lister>) -> ApiResult<Option<Listed>> {
+    const GROUP: &str = "node.k8s.io";
+    // Validation refuses an empty name.
+    let Some(name) = pod["spec"]["runtimeClassName"].as_str().filter(|name| !name.is_empty()) else { return Ok(None) };
+    let class = match lister.get(GROUP, "runtimeclasses", "", name) {
+        Some(class) => Some(class),
+        None => lister.get_fresh(GROUP, "runtimeclasses", "", name).await?,
+    };
+    class.map(Some).ok_or_else(|| request.forbidden(&format!("pod rejected: RuntimeClass {name:?} not found")))
+}
+
+fn check_overhead(request: &Request, spec: &Value, overhead: &Value) -> ApiResult<()> {
+    if amounts::read(&spec["overhead"]) == amounts::read(overhead) {
+        return Ok(());
+    }
+    Err(request.forbidden(match overhead {
+        Value::Null => "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead",
+        _ => "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead",
+    }))
+}
+
 fn add_scheduling(spec: &mut Value, scheduling: &Value) -> Result<(), String> {
     for (key, value) in scheduling["nodeSelector"].as_object().into_iter().flatten() {
         let own = &spec["nodeSelector"][key];
@@ -57,17 +61,43 @@ fn add_scheduling(spec: &mut Value, scheduling: &Value) -> Result<(), String> {
         }
         spec["nodeSelector"][key] = value.clone();
     }
-    let mut tolerations = spec["tolerations"].as_array().cloned().unwrap_or_default();
-    let before = tolerations.len();
-    for toleration in scheduling["tolerations"].as_array().into_iter().flatten() {
-        if !tolerations.contains(toleration) {
-            tolerations.push(toleration.clone());
-        }
-    }
-    if tolerations.len() > before {
-        spec["tolerations"] = Value::Array(tolerations);
+    let all: Vec<&Value> =
+        [&*spec, scheduling].iter().filter_map(|of| of["tolerations"].as_array()).flatten().collect();
+    if scheduling.is_object() && !all.is_empty() {
+        spec["tolerations"] = without_redundant(all).into_iter().cloned().collect();
     }
     Ok(())
+}
+
+/// Of equal tolerations, the first one stays.
+fn without_redundant(all: Vec<&Value>) -> Vec<&Value> {
+    if all.len() > MERGED_TOLERATIONS_MAX {
+        return all;
+    }
+    let mut kept: Vec<&Value> = Vec::new();
+    for (index, one) in all.iter().enumerate() {
+        let later = all[index + 1..].iter().filter(|other| *other != one);
+        if !kept.iter().chain(later).any(|other| other == one || includes(other, one)) {
+            kept.push(one);
+        }
+    }
+    kept
+}
+
+/// True if `wide` tolerates all that `narrow` does, for at least as long.
+fn includes(wide: &Value, narrow: &Value) -> bool {
+    let [[key, effect, operator, value], other] = [wide, narrow]
+        .map(|one| ["key", "effect", "operator", "value"].map(|name| one[name].as_str().unwrap_or_default()));
+    let [other_key, other_effect, other_operator, other_value] = other;
+    let seconds = |one: &Value| one["tolerationSeconds"].as_i64().unwrap_or(i64::MAX);
+    let has_taints = match operator {
+        "Exists" => key.is_empty() || key == other_key,
+        "" | "Equal" => (key, "Equal", value) == (other_key, other_operator, other_value),
+        _ => false,
+    };
+    has_taints
+        && (effect.is_empty() || effect == other_effect)
+        && (effect != "NoExecute" || seconds(wide) >= seconds(narrow))
 }
 
 #[cfg(test)]
@@ -87,7 +117,15 @@ mod tests {
         let mut pod = json!({"spec": spec});
         let lister: Arc<dyn Lister> = Arc::new(lister);
         add_runtime_class(&request("pods", "p"), &mut pod, &lister).await.map_err(|error| error.message)?;
+        check(&request("pods", "p"), &pod, &lister).await.map_err(|error| error.message)?;
         Ok(pod["spec"].take())
+    }
+
+    #[test]
+    fn tolerations_are_merged_up_to_the_limit() {
+        let one = json!({"operator": "Exists"});
+        assert_eq!(without_redundant(vec![&one; MERGED_TOLERATIONS_MAX]).len(), 1);
+        assert_eq!(without_redundant(vec![&one; MERGED_TOLERATIONS_MAX + 1]).len(), MERGED_TOLERATIONS_MAX + 1);
     }
 
     #[tokio::test]

@@ -1,4 +1,9 @@
-use keelstone_machinery::quantity::Quantity;
+use std::collections::BTreeMap;
+
+use keelstone_machinery::{
+    amounts::{peak, raise},
+    quantity::Quantity,
+};
 use serde_json::Value;
 
 use super::{
@@ -54,8 +59,8 @@ fn of_pod(pod: &Value) -> Amounts {
         return Amounts::new();
     }
     let mut used = Amounts::from([("pods".to_owned(), Quantity::from_units(1))]);
-    let mut requests = amounts::of_pod(pod, "requests");
-    let mut limits = amounts::of_pod(pod, "limits");
+    let mut requests = held(pod, "requests");
+    let mut limits = held(pod, "limits");
     let mut overhead = amounts::read(&pod["spec"]["overhead"]);
     amounts::add(&mut requests, overhead.clone());
     overhead.retain(|name, _| limits.contains_key(name));
@@ -70,6 +75,37 @@ fn of_pod(pod: &Value) -> Amounts {
     let limits = limits.into_iter().filter(|(name, _)| COMPUTE.contains(&name.as_str()));
     used.extend(limits.map(|(name, amount)| (format!("limits.{name}"), amount)));
     used
+}
+
+/// A pod's `requests` or `limits`. During a resize it holds the greater of what it asks for and what its node gives it.
+fn held(pod: &Value, list: &str) -> Amounts {
+    let items = |pointer: &str| pod.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
+    let statuses = items("/status/initContainerStatuses").chain(items("/status/containerStatuses"));
+    let statuses =
+        statuses.filter(|status| status["resources"].is_object() || status["allocatedResources"].is_object());
+    let statuses: BTreeMap<_, _> = statuses.rev().map(|status| (status["name"].as_str(), status)).collect();
+    let pending = items("/status/conditions").find(|condition| condition["type"] == "PodResizePending");
+    let is_feasible = pending.is_none_or(|condition| condition["reason"] != "Infeasible");
+    if statuses.is_empty() && is_feasible {
+        return amounts::of_pod(pod, list);
+    }
+    // Each container counts with the first of these fields that its status has, or else with its spec.
+    let total = |fields: &[&str]| {
+        let of = |container: &Value| {
+            let reported =
+                |field: &&str| Some(amounts::read(statuses.get(&container["name"].as_str())?.pointer(field)?));
+            let asked = || is_feasible.then(|| amounts::read(&container["resources"][list]));
+            fields.iter().filter_map(reported).find(|amounts| !amounts.is_empty()).or_else(asked).unwrap_or_default()
+        };
+        let inits = items("/spec/initContainers").map(|init| (of(init), init["restartPolicy"] == "Always"));
+        peak(items("/spec/containers").map(of), inits, |sum, more| amounts::add(sum, more.clone()), raise)
+    };
+    let fields: &[&str] =
+        if list == "requests" { &["/resources/requests", "/allocatedResources"] } else { &["/resources/limits"] };
+    let mut held = total(&[]);
+    (0..fields.len()).for_each(|first| raise(&mut held, &total(&fields[first..])));
+    held.extend(amounts::read(&pod["spec"]["resources"][list]));
+    held
 }
 
 fn of_service(service: &Value) -> Amounts {
@@ -103,8 +139,10 @@ fn of_claim(claim: &Value) -> Amounts {
     used
 }
 
+/// A volume stays as large as it has grown, also if the claim then asks for less.
 fn storage(claim: &Value) -> Option<Quantity> {
-    Quantity::from_value(&claim["spec"]["resources"]["requests"]["storage"]).ok()
+    let size = |amounts: &Value| Quantity::from_value(&amounts["storage"]).ok();
+    size(&claim["spec"]["resources"]["requests"]).max(size(&claim["status"]["allocatedResources"]))
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
 //! Formats of strings that have names.
 
-use base64::Engine;
-use keelstone_machinery::{codec::BASE64, validation};
+use keelstone_machinery::validation;
 
-use super::{text, time::parse_time, urls::Url, Function};
-use crate::value::{Error, Value};
+use super::{text, urls::Url, Function};
+use crate::{
+    formats::has,
+    value::{Error, Value},
+};
 
 #[derive(Debug)]
 pub struct Format {
@@ -30,14 +32,10 @@ static FORMATS: [Format; 13] = [
     Format { name: "dns1035LabelPrefix", regex_chars: 30, check: |text| validation::dns1035_label(&prefix(text)) },
     Format { name: "labelValue", regex_chars: 40, check: validation::label_value },
     Format { name: "uri", regex_chars: 1103, check: |text| Url::parse(text).err().into_iter().collect() },
-    Format { name: "uuid", regex_chars: 70, check: |text| unless(is_uuid(text), "does not match the UUID format") },
-    Format { name: "byte", regex_chars: 84, check: |text| unless(is_base64(text), "invalid base64") },
-    Format { name: "date", regex_chars: 71, check: |text| unless(is_date(text), "invalid date") },
-    Format {
-        name: "datetime",
-        regex_chars: 71,
-        check: |text| unless(parse_time(&text.to_uppercase()).is_some(), "invalid datetime"),
-    },
+    Format { name: "uuid", regex_chars: 70, check: |text| unless(has("uuid", text), "does not match the UUID format") },
+    Format { name: "byte", regex_chars: 84, check: |text| unless(has("byte", text), "invalid base64") },
+    Format { name: "date", regex_chars: 71, check: |text| unless(has("date", text), "invalid date") },
+    Format { name: "datetime", regex_chars: 71, check: |text| unless(has("datetime", text), "invalid datetime") },
 ];
 
 pub(super) fn find(name: &str) -> Option<Function> {
@@ -86,25 +84,4 @@ fn prefix(text: &str) -> String {
         Some(rest) if !rest.is_empty() => format!("{rest}a"),
         _ => text.to_owned(),
     }
-}
-
-/// Each dash may be left out.
-fn is_uuid(text: &str) -> bool {
-    let mut rest = text;
-    for length in [8, 4, 4, 4, 12] {
-        let Some((digits, tail)) = rest.split_at_checked(length) else { return false };
-        if !digits.chars().all(|c| c.is_ascii_hexdigit()) {
-            return false;
-        }
-        rest = if length == 12 { tail } else { tail.strip_prefix('-').unwrap_or(tail) };
-    }
-    rest.is_empty()
-}
-
-fn is_base64(text: &str) -> bool {
-    !text.is_empty() && BASE64.decode(text).is_ok()
-}
-
-fn is_date(text: &str) -> bool {
-    text.len() == 10 && parse_time(&format!("{text}T00:00:00Z")).is_some()
 }

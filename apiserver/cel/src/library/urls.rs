@@ -1,6 +1,6 @@
 //! URLs, as Go reads them.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, net::Ipv6Addr, sync::Arc};
 
 use super::{text, Function};
 use crate::value::{Error, Key, Map, Value};
@@ -69,7 +69,10 @@ impl Url {
     /// # Errors
     /// Go's words for what is wrong.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        Self::read(text).map_err(|error| format!("parse {}: {error}", quoted(text)))
+        // Kubernetes first checks it as the target of a request, in which `#` starts no fragment.
+        let (rest, fragment) = cut(text, '#');
+        let url = Self::read(text).and_then(|_| Self::read(rest)).map(|url| Self { fragment, ..url });
+        url.map_err(|error| format!("parse {}: {error}", quoted(text)))
     }
 
     fn read(text: &str) -> Result<Self, String> {
@@ -80,9 +83,8 @@ impl Url {
             return Err("net/url: invalid control character in URL".into());
         }
         let (scheme, rest) = scheme(text)?;
-        let (rest, fragment) = cut(rest, '#');
         let (rest, query) = cut(rest, '?');
-        let mut url = Self { scheme, query, fragment, ..Self::default() };
+        let mut url = Self { scheme, query, ..Self::default() };
         if !rest.starts_with('/') {
             if url.scheme.is_empty() && rest != "*" {
                 return Err("invalid URI for request".into());
@@ -147,6 +149,10 @@ fn checked_host(host: &str) -> Result<String, String> {
     let fine = |c: char| !c.is_ascii() || c.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:[]<>\"%".contains(c);
     if let Some(wrong) = host.chars().find(|c| !fine(*c)) {
         return Err(format!("invalid character {} in host name", quoted(&wrong.to_string())));
+    }
+    let literal = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')?.split("%25").next());
+    if name.contains('[') && literal.is_none_or(|address| address.parse::<Ipv6Addr>().is_err()) {
+        return Err("invalid IP-literal".into());
     }
     Ok(unescaped(name)? + port)
 }

@@ -8,7 +8,8 @@ use serde_json::{Map as JsonMap, Value as Json};
 
 use super::{List, Map, Text, Value};
 use crate::{
-    library::time::{parse_duration, parse_time},
+    formats::duration_ns,
+    library::time::parse_time,
     schema::{Schema, Shape},
 };
 
@@ -32,7 +33,7 @@ impl<'a> Value<'a> {
 
     fn meant(text: &str, shape: Option<&Shape>) -> Option<Self> {
         match shape? {
-            Shape::Duration => parse_duration(text).map(Self::Duration),
+            Shape::Duration => duration_ns(text).map(Self::Duration),
             Shape::Time => parse_time(text).map(Self::Time),
             Shape::Date => parse_time(&format!("{text}T00:00:00Z")).map(Self::Time),
             Shape::Bytes => BASE64.decode(text).ok().map(|bytes| Self::Bytes(bytes.into())),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use keelstone_cel::formats;
 use serde_json::Value;
 
 use super::items;
-use crate::formats;
 
 /// The fields of a schema that hold one schema, a list of them, or some by name.
 const ONE: [&str; 4] = ["additionalItems", "additionalProperties", "items", "not"];

@@ -23,8 +23,12 @@ pub fn disabled_fields(type_name: &str) -> &'static [&'static str] {
         "core.v1.PodStatus" => &["nodeAllocatableResourceClaimStatuses", "volumeHealth"],
         "core.v1.VolumeMount" => &["bindMountOptions"],
         "discovery.v1.Endpoint" => &["deprecatedTopology"],
+        "resource.v1.Device" => &["nodeAllocatableResources"],
+        "resource.v1.DeviceAttribute" => &["bools", "ints", "strings", "versions"],
+        "resource.v1.DeviceCounterConsumption" => &["compatibilityGroups"],
         "resource.v1.DeviceRequestAllocationResult" => &["skipNodeOperations"],
-        "resource.v1.ExactDeviceRequest" => &["derivedAttributes"],
+        "resource.v1.DeviceSubRequest" | "resource.v1.ExactDeviceRequest" => &["derivedAttributes"],
+        "resource.v1.ResourceSliceSpec" => &["partitionTypeAttribute", "skipNodeOperations"],
         "storage.v1.CSINodeStatus" => &["storageHealth"],
         _ => &[],
     }
@@ -44,6 +48,6 @@ mod tests {
                 count += 1;
             }
         }
-        assert_eq!(count, 29);
+        assert_eq!(count, 38);
     }
 }

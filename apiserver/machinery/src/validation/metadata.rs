@@ -48,6 +48,11 @@ fn common(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
         let at = path.child("finalizers");
         causes.invalid_each(&at, finalizer, &qualified_name(finalizer));
     }
+    let has_both = |object| ["orphan", "foregroundDeletion"].iter().all(|name| meta::finalizers(object).contains(name));
+    if has_both(object) && !has_both(old) {
+        let detail = "finalizer orphan and foregroundDeletion cannot be both set";
+        causes.invalid(&path.child("finalizers"), meta::finalizers(object), detail);
+    }
 }
 
 /// Errors of finalizers that have no domain and are none of the known ones. Custom resources may have such.

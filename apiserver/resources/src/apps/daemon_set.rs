@@ -58,7 +58,8 @@ pub static DAEMON_SETS: Kind = Kind {
                 "currentNumberScheduled": 0, "numberMisscheduled": 0, "desiredNumberScheduled": 0, "numberReady": 0,
             }),
         );
-        set_template_generation(object, 1);
+        // A restored set keeps its number, which the labels of its pods have.
+        set_template_generation(object, template_generation(object).max(1));
     },
     prepare_update: |_, new, old| {
         let changed = !check::same(at(new, "spec.template"), at(old, "spec.template"));

@@ -145,8 +145,9 @@ fn validate_annotations(object: &Value, causes: &mut Causes) {
         }
         _ => check::invalid(causes, "metadata.annotations", &TAINTS_ANNOTATION.into(), "must be a list in JSON"),
     }
-    let avoided = json(AVOID_ANNOTATION).map_or(Some(Value::Null), embedded).unwrap_or_else(|| {
-        check::invalid(causes, "metadata.annotations.AvoidPods", &AVOID_ANNOTATION.into(), "must be JSON");
+    let avoided = json(AVOID_ANNOTATION).map_or(Some(Value::Null), embedded);
+    let avoided = avoided.filter(|avoided| avoided.is_object() || avoided.is_null()).unwrap_or_else(|| {
+        check::invalid(causes, "metadata.annotations.AvoidPods", &AVOID_ANNOTATION.into(), "must be an object in JSON");
         Value::Null
     });
     for (index, entry) in items(&avoided, "preferAvoidPods").iter().enumerate() {

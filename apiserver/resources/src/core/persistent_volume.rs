@@ -169,7 +169,19 @@ pub fn check_access_modes(spec: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
+fn check_mount_options(object: &Value, causes: &mut Causes) {
+    const ANNOTATION: &str = "volume.beta.kubernetes.io/mount-options";
+    let unaware = ["csi", "fc", "flexVolume", "flocker", "hostPath", "local", "portworxVolume", "scaleIO", "storageos"];
+    if at(object, "metadata.annotations").get(ANNOTATION).is_some()
+        && unaware.iter().any(|source| has(at(object, "spec"), source))
+    {
+        let detail = "may not specify mount options for this volume type";
+        check::forbidden(causes, &format!("metadata.annotations.{ANNOTATION}"), detail);
+    }
+}
+
 fn check(object: &Value, causes: &mut Causes) {
+    check_mount_options(object, causes);
     let spec = at(object, "spec");
     if is_empty(spec, "accessModes") {
         check::required(causes, "spec.accessModes", "");

@@ -4,9 +4,7 @@ use serde_json::{json, Value};
 
 use super::{container_status, pod_debug, pod_resize, pod_row, pod_status, pod_update};
 use crate::equal;
-use crate::json::{
-    at, child, copy, default_if_absent, default_if_zero, flag, get_mut, int, is_empty, items, set, text,
-};
+use crate::json::{at, child, copy, default_if_absent, flag, get_mut, int, is_empty, items, set, text};
 use crate::pod_spec::{annotations, app_armor, defaults, label_keys, qos, totals, validate, warnings};
 use crate::strategy;
 
@@ -126,13 +124,7 @@ impl Resource for Pods {
         }
         if context.subresource == "status" {
             if let Some(status) = child(new, "status") {
-                default_if_zero(status, "qosClass", text(old, "status.qosClass"));
-                // A client that is older than these fields leaves them out, and the pod would lose its devices.
-                for field in ["resourceClaimStatuses", "extendedResourceClaimStatus"] {
-                    if let Some(known) = at(old, "status").get(field) {
-                        default_if_absent(status, field, known.clone());
-                    }
-                }
+                pod_status::keep_omitted(status, at(old, "status"));
             }
             if let Some(metadata) = child(new, "metadata") {
                 copy(metadata, at(old, "metadata"), "ownerReferences");
@@ -225,6 +217,14 @@ impl Resource for Pods {
             return Vec::new();
         }
         warnings::name(new, "the Pod's hostname").into_iter().chain(warnings::of(new, "")).collect()
+    }
+
+    fn warnings_as_sent(&self, object: &Value) -> Vec<String> {
+        if text(object, "spec.os.name") == "windows" {
+            Vec::new()
+        } else {
+            app_armor::warnings(object, "")
+        }
     }
 
     fn columns(&self) -> &'static [Column] {

@@ -7,9 +7,33 @@ use serde_json::Value;
 
 use super::container_status;
 use crate::check;
-use crate::json::{at, has, int, is_empty, items, text};
+use crate::json::{at, default_if_absent, default_if_zero, has, int, is_empty, items, items_mut, text};
 
 const EXTENDED: &str = "status.extendedResourceClaimStatus";
+
+/// Keeps the fields that a client omits because it is older than they are. The pod would otherwise lose its devices.
+pub fn keep_omitted(status: &mut Value, old: &Value) {
+    default_if_zero(status, "qosClass", text(old, "qosClass"));
+    for field in ["resourceClaimStatuses", "extendedResourceClaimStatus"] {
+        if let Some(known) = old.get(field) {
+            default_if_absent(status, field, known.clone());
+        }
+    }
+    let keep_generation = |new: &mut Value, old: &Value| {
+        if let Some(known) = int(old, "observedGeneration").filter(|known| *known != 0) {
+            default_if_zero(new, "observedGeneration", known);
+        }
+    };
+    keep_generation(status, old);
+    // Conditions of one type are paired in their order.
+    let mut earlier: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    items(old, "conditions").iter().rev().for_each(|one| earlier.entry(text(one, "type")).or_default().push(one));
+    for condition in items_mut(status, "conditions") {
+        if let Some(before) = earlier.get_mut(text(condition, "type")).and_then(Vec::pop) {
+            keep_generation(condition, before);
+        }
+    }
+}
 
 /// Only changed parts are judged: an earlier release may have stored anything.
 pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {

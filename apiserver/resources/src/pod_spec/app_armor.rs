@@ -91,22 +91,18 @@ pub fn check_fields(pod: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-/// Warnings of the annotations of a pod whose fields are filled, or of a template at `path`.
-pub fn warn(pod: &Value, path: &str, out: &mut Vec<String>) {
-    for container in CONTAINER_LISTS.into_iter().flat_map(|list| items(pod, &format!("spec.{list}"))) {
+/// Warnings for the annotations that no field repeats: of a pod before [`take_over`], or of a template at `path`.
+pub fn warnings(pod: &Value, path: &str) -> Vec<String> {
+    let of_pod = at(pod, "spec.securityContext.appArmorProfile");
+    let warning = |container: &Value| {
         let key = key(container);
-        let Some(annotation) = at(pod, "metadata.annotations").get(&key).and_then(Value::as_str) else { continue };
-        let has_field = has(container, "securityContext.appArmorProfile");
-        let is_told = if path.is_empty() {
-            has_field || profile(annotation).is_none()
-        } else {
-            !has_field && !has(pod, "spec.securityContext.appArmorProfile")
-        };
-        if is_told {
-            let why = "deprecated since v1.30; use the \"appArmorProfile\" field instead";
-            out.push(format!("{path}metadata.annotations[{key}]: {why}"));
-        }
-    }
+        let annotation = at(pod, "metadata.annotations").get(&key)?.as_str()?;
+        let is_repeated = has(container, "securityContext.appArmorProfile")
+            || profile(annotation).is_some_and(|profile| check::same(&profile, of_pod));
+        let why = "deprecated since v1.30; use the \"appArmorProfile\" field instead";
+        (!is_repeated).then(|| format!("{path}metadata.annotations[{key}]: {why}"))
+    };
+    CONTAINER_LISTS.into_iter().flat_map(|list| items(at(pod, "spec"), list)).filter_map(warning).collect()
 }
 
 #[cfg(test)]

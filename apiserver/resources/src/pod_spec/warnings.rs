@@ -127,7 +127,9 @@ fn of_annotations(pod: &Value, base: &str, out: &mut Vec<String>) {
     if annotations.get(POD_SECCOMP).is_some() && !has(security, "seccompProfile") {
         out.push(format!("{base}metadata.annotations[{POD_SECCOMP}]: {FIELD_INSTEAD}"));
     }
-    app_armor::warn(pod, base, out);
+    if !base.is_empty() {
+        out.extend(app_armor::warnings(pod, base));
+    }
     for (path, container) in containers(at(pod, "spec"), &format!("{base}spec")) {
         let key = format!("{CONTAINER_SECCOMP}{}", text(container, "name"));
         if annotations.get(&key).is_some() && !has(container, "securityContext.seccompProfile") {

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{names, taints};
 use crate::check;
-use crate::json::{at, default_if_zero, get_mut, has, int, items, items_mut, remove, text};
+use crate::json::{at, default_if_zero, get_mut, has, int, items, items_mut, text};
 
 const MODES: [&str; 2] = ["All", "ExactCount"];
 const REQUESTS_MAX: usize = 32;
@@ -40,17 +40,6 @@ fn default_amount(request: &mut Value) {
         default_if_zero(request, "count", 1);
     }
     taints::default_tolerations(request);
-}
-
-/// Takes out what this version of Kubernetes has only as an experiment that is off.
-pub fn drop_experiments(spec: &mut Value) {
-    let Some(devices) = get_mut(spec, "devices") else { return };
-    for request in items_mut(devices, "requests") {
-        if let Some(exactly) = get_mut(request, "exactly") {
-            remove(exactly, "derivedAttributes");
-        }
-        items_mut(request, "firstAvailable").for_each(|request| remove(request, "derivedAttributes"));
-    }
 }
 
 /// The names by which the parts of a claim can refer to its requests.

@@ -38,11 +38,6 @@ pub static RESOURCE_CLAIMS: Kind = Kind {
         }
         allocation::default(object);
     },
-    prepare: |_, object| {
-        if let Some(spec) = get_mut(object, "spec") {
-            claim_spec::drop_experiments(spec);
-        }
-    },
     prepare_update: |context, new, old| {
         if context.subresource == "status" {
             allocation::forget_returned_devices(new, old);

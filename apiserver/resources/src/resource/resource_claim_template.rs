@@ -26,11 +26,6 @@ pub static RESOURCE_CLAIM_TEMPLATES: Kind = Kind {
             claim_spec::default(spec);
         }
     },
-    prepare: |_, object| {
-        if let Some(spec) = get_mut(object, "spec").and_then(|spec| get_mut(spec, "spec")) {
-            claim_spec::drop_experiments(spec);
-        }
-    },
     check: |object, causes| {
         check::template_metadata(causes, "spec.metadata", at(object, "spec.metadata"));
         claim_spec::check(at(object, "spec.spec"), "spec.spec", causes);

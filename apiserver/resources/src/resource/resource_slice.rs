@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{device, names, taints};
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, default_if_absent, get_mut, has, int, is_empty, items, items_mut, remove, size, text};
+use crate::json::{at, default_if_absent, get_mut, has, int, is_empty, items, items_mut, size, text};
 use crate::kind::Kind;
 use crate::pod_spec::validate::node_selector;
 use crate::strategy;
@@ -73,17 +73,11 @@ fn default(object: &mut Value) {
     }
 }
 
-/// Dates taints, and takes out what this version of Kubernetes has only as experiments that are off.
+/// Dates taints.
 fn prepare(context: &WriteContext, object: &mut Value) {
     let Some(spec) = get_mut(object, "spec") else { return };
-    ["partitionTypeAttribute", "skipNodeOperations"].iter().for_each(|field| remove(spec, field));
     for device in items_mut(spec, "devices") {
-        ["compatibilityGroups", "nodeAllocatableResources"].iter().for_each(|field| remove(device, field));
         items_mut(device, "taints").for_each(|taint| taints::date(context, taint));
-        let attributes = get_mut(device, "attributes").and_then(Value::as_object_mut);
-        for attribute in attributes.into_iter().flat_map(|map| map.values_mut()) {
-            ["bools", "ints", "strings", "versions"].iter().for_each(|field| remove(attribute, field));
-        }
     }
 }
 

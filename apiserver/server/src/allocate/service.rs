@@ -76,7 +76,10 @@ impl ServiceAllocation {
             service["spec"][HEALTH_PORT] = json!(given);
             return Ok(());
         };
-        if old.is_some_and(|old| node_ports(old).contains(&wanted)) {
+        // Validation refuses a change of the port.
+        if old.is_some_and(|old| {
+            node_ports(old).contains(&wanted) || has_health_port(&old["spec"]) && health_port(old).is_some()
+        }) {
             return Ok(());
         }
         let path = Path::new("spec").child(HEALTH_PORT);
@@ -96,10 +99,11 @@ impl ServiceAllocation {
             return Ok(());
         }
         let path = Path::new("spec").child("clusterIPs");
-        // Validation comes later, and refuses more than two addresses.
-        for wanted in
-            held(service, false).into_iter().take(2).filter(|wanted| !old.is_some_and(|old| holds(old, false, wanted)))
-        {
+        // Validation comes later, and refuses a changed address and a third one.
+        let kept = old
+            .map_or(0, |old| held(old, false).len())
+            .max(old_spec.is_some_and(|spec| spec["clusterIP"] == HEADLESS).into());
+        for wanted in held(service, false).into_iter().take(2).skip(kept) {
             self.take(all, false, &wanted, service, &path, spec["clusterIPs"].clone()).await?;
         }
         let mut addresses = spec["clusterIPs"].as_array().cloned().unwrap_or_default();

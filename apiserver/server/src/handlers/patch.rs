@@ -210,8 +210,13 @@ impl Call<'_> {
         };
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
         // Kubernetes looks for the duplicate keys of a configuration only after it has merged it.
-        let is_unmerged = |code| [400, 409].contains(&code) || (code == 404 && !patch.subresource.is_empty());
-        if !patch.is_apply() || !outcome.as_ref().is_err_and(|error| is_unmerged(error.code)) {
+        let is_unmerged = |error: &ApiStatus| match error.code {
+            404 => !patch.subresource.is_empty(),
+            // Only a conflict between managers has causes.
+            409 => error.details.as_ref().is_some_and(|details| !details.causes.is_empty()),
+            code => code == 400,
+        };
+        if !patch.is_apply() || !outcome.as_ref().is_err_and(is_unmerged) {
             self.warn(patch.warnings());
         }
         self.written(&outcome?)

@@ -27,7 +27,8 @@ impl Call<'_> {
         dry_run: bool,
     ) -> ApiResult<()> {
         let (group, resource) = (request.group.as_str(), request.resource.as_str());
-        let counted = matches!(request.subresource.as_str(), "" | "resize");
+        let counted = matches!(request.subresource.as_str(), "" | "resize")
+            || (group, resource) == ("", "persistentvolumeclaims");
         if !counted || request.namespace.is_empty() || request.operation == Operation::Delete {
             return Ok(());
         }

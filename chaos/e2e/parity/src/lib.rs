@@ -19,3 +19,8 @@ pub mod server;
 mod shrink;
 mod steps;
 pub mod webhook;
+
+/// Empty for any other value than a string.
+fn text(value: &serde_json::Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -10,7 +10,7 @@ use crate::{
     alike::{is_custom, value, Difference},
     generate::pointers,
     program::{Step, TWICE},
-    webhook,
+    text, webhook,
 };
 
 const OWNERS: &str = "/body/metadata/managedFields";
@@ -39,10 +39,13 @@ pub(crate) struct Mismatch<'a> {
 }
 
 impl Mismatch<'_> {
-    pub(super) fn adds_bare_finalizer(&self) -> bool {
+    pub(super) fn spoils_metadata_by_status(&self) -> bool {
         self.codes == (422, 200)
             && self.writes_status()
-            && all_causes(self.ours, |cause| text(&cause["message"]).contains("standard finalizer"))
+            && all_causes(self.ours, |cause| {
+                text(&cause["message"]).contains("standard finalizer")
+                    || text(&cause["field"]).starts_with("metadata.annotations")
+            })
     }
 
     pub(super) fn has_fractional_key(&self) -> bool {
@@ -141,6 +144,35 @@ impl Mismatch<'_> {
 
     pub(super) fn scales_unowned_replicas(&self) -> bool {
         self.internal_error().ends_with("invalid group/version: autoscaling/v1")
+            || self.codes.0 == 200 && self.internal_error().contains("the spec replicas field")
+    }
+
+    pub(super) fn has_list_for_format(&self) -> bool {
+        let says_so = |status: &Value| text(&status["message"]).contains(r#"must be of type string: "array""#);
+        says_so(self.ours) && !says_so(self.theirs)
+    }
+
+    pub(super) fn has_fractional_factor(&self) -> bool {
+        self.codes.1 == 422 && text(&self.theirs["message"]).contains("must be positive: 0")
+    }
+
+    pub(super) fn has_malformed_revision(&self) -> bool {
+        self.step.line.contains("/daemonsets") && text(&self.theirs["message"]).contains("strconv.ParseInt")
+    }
+
+    pub(super) fn conflicts_before_admission(&self) -> bool {
+        let is_of_admission =
+            |one: &Difference| one.theirs.as_ref().is_some_and(|all| all.to_string().contains("after mutating"));
+        self.codes == (409, 409) && self.differences.iter().all(is_of_admission)
+    }
+
+    /// After a strategic merge patch, Kubernetes omits the keys of maps from the path of an unknown field.
+    pub(super) fn names_map_key(&self) -> bool {
+        let is_unknown =
+            |header: &Option<Value>| header.as_ref().is_some_and(|one| text(one).contains("unknown field"));
+        self.step.title == "strategic patch"
+            && self.step.line.contains("/resourceslices/")
+            && self.differences.iter().all(|one| is_unknown(&one.ours) && is_unknown(&one.theirs))
     }
 
     pub(super) fn converts_without_metadata(&self) -> bool {
@@ -230,10 +262,6 @@ impl Mismatch<'_> {
         };
         self.codes.0 == 200 && content(self.ours) == content(self.before)
     }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 fn all_causes(status: &Value, is_such: impl Fn(&Value) -> bool) -> bool {

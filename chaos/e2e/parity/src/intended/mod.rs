@@ -8,6 +8,7 @@ pub(crate) use self::mismatch::Mismatch;
 
 pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
 pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
+const WORDING: &str = "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.";
 const EXTERNAL: &str = "A Service that gets the type `ExternalName` loses its `internalTrafficPolicy`.";
 const HOSTS: &str = "An Ingress that gets a new host or class also gets the annotation `keelstone.io/hosts-added`.";
 const LIFECYCLE: &str = "An empty container `lifecycle` is dropped.";
@@ -16,7 +17,7 @@ pub(crate) const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
 /// The differences that [`crate::alike`] does not report.
 const OVERLOOKED: &[&str] = &[
     NO_500,
-    "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.",
+    WORDING,
     "Responses to reviews and token requests have no metadata.",
     "A write that changes nothing causes no watch event.",
     "A pod that is deleted without a grace period causes one watch event.",
@@ -29,7 +30,8 @@ type Test = fn(&Mismatch<'_>) -> bool;
 /// The differences that end a program, because the stored objects may differ from then on.
 #[rustfmt::skip]
 const RECOGNIZED: &[(Test, &str)] = &[
-    (|m| m.adds_bare_finalizer(), "A write to `status` cannot add a finalizer that has no domain."),
+    (|m| m.spoils_metadata_by_status(),
+        "A write to `status` cannot set a finalizer or an annotation that an update could not set."),
     (|m| m.has_fractional_key() || m.has_fractional_integer() || m.rewrites_fractional_data(),
         "`2.0` counts as `2` in a merge key, in a custom object's replicas and CEL rules, and in immutable raw data."),
     (|m| m.owns_added_hosts(), HOSTS),
@@ -45,7 +47,12 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.refuses_other_zeros(),
         "Zero values that Go omits, such as `hostNetwork: false`, are stored as created."),
     (|m| m.scales_unowned_replicas(),
-        "An apply to the `scale` of a custom object also works if no manager owns its replicas."),
+        "The `scale` of a custom object also works if its replicas are absent or have no manager."),
+    (|m| m.has_list_for_format() || m.has_fractional_factor(),
+        "A schema's `format` never admits a list, and its fractional limits are not truncated for integers."),
+    (|m| m.has_malformed_revision(), "Obsolete annotations of workloads are neither checked nor removed."),
+    (|m| m.conflicts_before_admission(), "A write with an outdated `resourceVersion` gets its 409 before admission."),
+    (|m| m.names_map_key(), WORDING),
     (|m| m.converts_without_metadata(),
         "An apply does not fail because it sends a conversion webhook an object with missing or null metadata."),
     (|m| m.has_stored_duplicates(),
