@@ -19,6 +19,8 @@ use crate::{
     program::Program,
     script::Answer,
     server::{Server, Session},
+    steps::is_timeout,
+    text,
     webhook::Webhook,
 };
 
@@ -151,11 +153,8 @@ fn removable(body: &Value) -> Vec<String> {
     pointers(body).into_iter().filter(|pointer| !body.is_array() || pointer.rfind('/') == Some(0)).collect()
 }
 
-/// Such a response says that the machine is busy, and nothing about the request.
 fn has_timed_out(answer: &Answer) -> bool {
-    let message = answer.body.first().and_then(|status| status["message"].as_str()).unwrap_or_default();
-    answer.code == 504
-        || answer.code == 500 && ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words))
+    is_timeout(answer.code, answer.body.first().map_or("", |status| text(&status["message"])))
 }
 
 /// kube-apiserver closes the connection if a request makes it panic.

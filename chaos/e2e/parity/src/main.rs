@@ -107,6 +107,9 @@ impl Arguments {
 fn main() -> ExitCode {
     let arguments = &Arguments::parse();
     let outcome = match arguments.level {
+        Level::Controllers | Level::Node if !arguments.kinds.is_empty() => {
+            Err(Failure::impossible("--kinds selects only programs of the level `api`: remove it"))
+        }
         Level::Api => isolation::leave_network().and_then(|()| block_on(compare_apis(arguments))),
         Level::Controllers => isolation::leave_network().and_then(|()| block_on(compare_controllers(arguments))),
         Level::Node => isolation::enter().and_then(|work| block_on(compare_nodes(arguments, work.path()))),

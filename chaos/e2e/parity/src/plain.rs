@@ -66,8 +66,7 @@ impl Plain<'_> {
                 _ => self.text(&text).into(),
             },
             Value::Number(number)
-                if number.as_u64().is_some_and(|n| is_node_port(key, n))
-                    && !self.script.contains(&number.to_string()) =>
+                if number.as_u64().is_some_and(|n| is_node_port(key, n)) && !self.has_sent(&number.to_string()) =>
             {
                 "<port>".into()
             }
@@ -85,6 +84,11 @@ impl Plain<'_> {
             }
             other => other,
         }
+    }
+
+    /// Not as a part of another number, such as the seed in a name.
+    fn has_sent(&self, number: &str) -> bool {
+        self.script.split(|c: char| !c.is_ascii_digit()).any(|sent| sent == number)
     }
 
     fn text(&self, text: &str) -> String {

@@ -73,9 +73,14 @@ pub(crate) fn refusal(sent: ClientResult<()>, is_eviction: bool) -> Result<Optio
 /// A timeout, a lost connection or an overload becomes [`io::ErrorKind::TimedOut`], after which the program is run again.
 pub(crate) fn failure(error: ClientError) -> io::Error {
     let is_slow = matches!(error, ClientError::OutcomeUnknown(_))
-        || matches!(error.code(), 429 | 504)
-        || error.to_string().contains("timed out");
+        || error.code() == 429
+        || is_timeout(error.code(), &error.to_string());
     io::Error::new(if is_slow { io::ErrorKind::TimedOut } else { io::ErrorKind::Other }, error)
+}
+
+/// Such a response says that the machine is busy, and nothing about the request.
+pub(crate) fn is_timeout(code: u16, message: &str) -> bool {
+    code == 504 || ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words))
 }
 
 /// Any number picks an item, unless there is none.

@@ -1,21 +1,29 @@
 //! Random CustomResourceDefinitions, each with the template of its objects.
 
-use rand::{rngs::StdRng, Rng, SeedableRng};
+use std::sync::LazyLock;
+
+use rand::{rngs::StdRng, seq::IndexedRandom, Rng, SeedableRng};
+use serde::Deserialize;
 use serde_json::{json, Map, Value};
 
-use super::Kind;
+use super::{template, Kind};
 use crate::webhook::name_in_v2;
 
 pub(super) const KIND: &str = "Thing";
 const DEPTH_MAX: u32 = 2;
 const LIMIT_CHANCE: f64 = 0.2;
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
+const SPECIAL_NAMES: [&str; 2] = ["f", "special"];
+const COLUMN_TYPES: [&str; 5] = ["string", "integer", "number", "boolean", "date"];
 
 /// A schema, and the template of the values that fit it.
+#[derive(Deserialize)]
 struct Part {
     schema: Value,
     template: Value,
 }
+
+static SPECIAL: LazyLock<Vec<Part>> = LazyLock::new(|| template::catalog(include_str!("schemas.yaml")));
 
 /// The kind of the definition with this number.
 pub(super) fn definition(number: u64) -> Kind {
@@ -26,6 +34,11 @@ pub(super) fn definition(number: u64) -> Kind {
     status.schema["properties"]["size"] = json!({"type": "integer"});
     spec.template["size"] = json!({"any": [0, 1, 2]});
     status.template["size"] = json!({"any": [0, 1, 2]});
+    let special: Vec<_> = SPECIAL_NAMES.into_iter().zip(SPECIAL.choose_multiple(random, SPECIAL_NAMES.len())).collect();
+    for (name, part) in &special {
+        status.schema["properties"][name] = part.schema.clone();
+        (spec.template[name], status.template[name]) = (part.template.clone(), part.template.clone());
+    }
     let (has_status, has_webhook) = (random.random_bool(0.7), random.random_bool(0.6));
     let (count, stored) = if has_webhook || random.random_bool(0.5) { (2, random.random_range(1..=2)) } else { (1, 1) };
     let has_scale = random.random_bool(0.3);
@@ -42,6 +55,7 @@ pub(super) fn definition(number: u64) -> Kind {
         schema["properties"] = renamed(&schema["properties"]);
         // Each version has other limits, so that a stored object can violate them.
         restrict(random, &mut schema);
+        special.iter().for_each(|(field, part)| schema["properties"][name(field)] = part.schema.clone());
         let mut subresources = if has_status { json!({"status": {}}) } else { json!({}) };
         if has_scale {
             subresources["scale"] =
@@ -51,10 +65,12 @@ pub(super) fn definition(number: u64) -> Kind {
         schema["description"] = format!("v{version}").into();
         let mut selectable = vec![json!({"jsonPath": format!(".spec.{}", name("size"))})];
         selectable.extend((version == 2).then(|| json!({"jsonPath": ".status.size"})));
+        let columns =
+            COLUMN_TYPES.map(|ty| json!({"name": ty, "type": ty, "jsonPath": format!(".spec.{}", name("a"))}));
         versions.push(json!({
             "name": format!("v{version}"), "served": true, "storage": version == stored,
-            "subresources": subresources,
-            "additionalPrinterColumns": [{"name": "A", "type": "string", "jsonPath": format!(".spec.{}", name("a"))}],
+            "subresources": subresources, "deprecated": random.random_bool(0.1),
+            "additionalPrinterColumns": columns,
             "selectableFields": selectable,
             "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": schema, "status": status.schema}}},
         }));

@@ -4,10 +4,29 @@
 metadata:
   labels: {tier: &xy {any: [x, y]}, team: *xy}
   annotations: {note: *xy, example.com/b: *xy}
-  finalizers: [example.com/p, example.com/q]
+  finalizers: {any: [&finalizers [example.com/p, example.com/q], *finalizers, *finalizers, *finalizers, [example.com/p, orphan, foregroundDeletion]]}
   ownerReferences:
     - {apiVersion!: v1, kind!: ConfigMap, name!: *xy, uid!: u1, controller: &bool {any: [true, false]}}
     - {apiVersion!: apps/v1, kind!: Deployment, name!: x, uid!: u2, blockOwnerDeletion: *bool}
+
+texts:
+  cidr: [10.1.0.0/16, 10.2.0.0/16]
+  ip: [192.0.2.1, 192.0.2.2]
+  ips: [192.0.2.1, "2001:db8::1"]
+  operator: [In, Exists]
+  path: [/x, x]
+  resourceversion: ["1"]
+  restartpolicy: [Always, Never, OnFailure]
+  status: ["True", "False"]
+
+avoided:
+  # The first three say which object is meant. Kubernetes returns `selfLink` from a dry run, and never stores it.
+  ObjectMeta: [name, generateName, namespace, managedFields, selfLink]
+  # It would affect concurrent programs.
+  PriorityClass: [globalDefault]
+  # Differences that docs/reference/api.md lists.
+  HorizontalPodAutoscalerStatus: [currentCPUUtilizationPercentage]
+  ServiceSpec: [clusterIPs]
 
 parts:
   - &small {any: [0, 1, 2]}
@@ -62,7 +81,9 @@ parts:
     priorityClassName: {any: [high, high, high, system-node-critical]}
     runtimeClassName: slim
     nodeSelector: {zone: *xy, beta.kubernetes.io/os: linux}
-    tolerations: [{key!: node.kubernetes.io/not-ready, operator!: Exists, effect!: NoExecute, tolerationSeconds: *small}]
+    tolerations:
+      - {key!: node.kubernetes.io/not-ready, operator!: Exists, effect!: NoExecute, tolerationSeconds: *small}
+      - {key: slim, operator!: Exists, effect: NoExecute}
     schedulingGates: [{name!: x}, {name!: y}]
     affinity:
       nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: *zones}
@@ -113,6 +134,14 @@ parts:
             - {name!: v, csi!: {driver!: x, volumeAttributes: *map}}
             - {name!: v, image!: {reference!: {any: ["i:1", i]}}}
             - {name!: v, rbd!: {monitors!: [x], image!: x}}
+  - &pod-annotations
+    container.apparmor.security.beta.kubernetes.io/main: [runtime/default, localhost/x, x]
+    container.seccomp.security.alpha.kubernetes.io/main: [runtime/default, unconfined, x]
+    controller.kubernetes.io/pod-deletion-cost: ["1", "-1", "+1"]
+    kubernetes.io/config.mirror: [x, y]
+    scheduler.alpha.kubernetes.io/critical-pod: [""]
+    scheduler.alpha.kubernetes.io/tolerations: ['[{"operator":"Exists"}]', '[{"operator":"x"}]', x]
+    seccomp.security.alpha.kubernetes.io/pod: [runtime/default, localhost/x, x]
   - &selector {matchLabels!: {app!: x}}
   - &template
     metadata!: {labels!: {app!: x, tier: *xy}, annotations: {note: *xy}}
@@ -208,12 +237,16 @@ kinds:
         immutable: *rarely
   - kind: ServiceAccount
     plural: serviceaccounts
+    annotations: {kubernetes.io/enforce-mountable-secrets: ["true", x]}
     actions:
       token: {apiVersion!: authentication.k8s.io/v1, kind!: TokenRequest, spec!: *token}
     versions:
       v1: {secrets: [{name!: x, kind: Secret}, {name!: y}], imagePullSecrets: [{name!: x}, {name!: y}], automountServiceAccountToken: *bool}
   - kind: Service
     plural: services
+    annotations:
+      service.beta.kubernetes.io/load-balancer-source-ranges: [10.1.0.0/16, x]
+      service.kubernetes.io/topology-aware-hints: [auto]
     weight: 4
     subresources: [status]
     policies: [ResourceQuota]
@@ -259,6 +292,7 @@ kinds:
           - {addresses!: [192.0.2.3], nodeName: *xy, hints: {forZones: [{name!: *xy}]}}
   - kind: Pod
     plural: pods
+    annotations: *pod-annotations
     weight: 8
     subresources: [status, status, resize, ephemeralcontainers]
     policies: [LimitRange, LimitRange, ResourceQuota, ResourceQuota, Namespace, PodDisruptionBudget, PodDisruptionBudget]
@@ -297,6 +331,7 @@ kinds:
               initContainers: [{name!: init, image!: "i:1", restartPolicy: Always, resources: *resources}]
               resources: {any: [{}, {requests!: {memory!: 128Mi}, limits: {memory!: 256Mi}}]}
               tolerations: *tolerations
+              serviceAccountName: default
               nodeName: node
             - *sized
             - {<<: [*pod, *scheduled]}
@@ -314,10 +349,12 @@ kinds:
       ephemeralcontainers: {spec!: {ephemeralContainers!: [{name!: x, image!: "i:1", env: *env}, {name!: y, image!: i, targetContainerName: main}]}}
   - kind: PodTemplate
     plural: podtemplates
+    annotations: *pod-annotations
     versions:
       v1: {template!: *template}
   - kind: PersistentVolumeClaim
     plural: persistentvolumeclaims
+    annotations: {volume.beta.kubernetes.io/storage-class: [x, y]}
     weight: 3
     subresources: [status]
     policies: [LimitRange, ResourceQuota]
@@ -343,6 +380,7 @@ kinds:
           conditions: *conditions
   - kind: PersistentVolume
     plural: persistentvolumes
+    annotations: {volume.beta.kubernetes.io/storage-class: [x, y], volume.beta.kubernetes.io/mount-options: [ro]}
     is_global: true
     subresources: [status]
     versions:
@@ -367,6 +405,7 @@ kinds:
         status: {phase: {any: [Active, Active, Terminating]}, conditions: *conditions}
   - kind: Node
     plural: nodes
+    annotations: {scheduler.alpha.kubernetes.io/taints: ["[]", x], scheduler.alpha.kubernetes.io/preferAvoidPods: ["{}", x]}
     is_global: true
     weight: 2
     subresources: [status]
@@ -456,6 +495,7 @@ kinds:
       apps/v1: {spec!: &workload {selector!: *selector, template!: *template, replicas: *small, minReadySeconds: *small}, status: *replicas}
   - kind: Deployment
     plural: deployments
+    annotations: *pod-annotations
     weight: 3
     subresources: [status, scale]
     policies: [Namespace]
@@ -481,6 +521,7 @@ kinds:
         status: {<<: *replicas, currentRevision: *xy, collisionCount: *small}
   - kind: DaemonSet
     plural: daemonsets
+    annotations: {deprecated.daemonset.template.generation: ["1", "5"]}
     subresources: [status]
     versions:
       apps/v1:
@@ -547,6 +588,7 @@ kinds:
           policyTypes: [Ingress, Egress]
   - kind: Ingress
     plural: ingresses
+    annotations: {kubernetes.io/ingress.class: [x, y]}
     subresources: [status]
     needs:
       - - ingressclasses

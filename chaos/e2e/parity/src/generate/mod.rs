@@ -1,18 +1,22 @@
 //! Makes a program from a seed: several managers write a few objects of one kind, in every way that the API offers.
 
 mod definition;
+mod extras;
 mod focus;
 mod odd;
 mod policy;
 mod steps;
 pub(crate) mod template;
 
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
 use keelstone_machinery::meta;
 use rand::{rngs::StdRng, seq::IndexedRandom, Rng, SeedableRng};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{json, Map, Value};
 
 pub(crate) use self::odd::{pointers, remove};
 use self::steps::{Steps, APPLY};
@@ -30,6 +34,9 @@ struct Catalog {
     metadata: Value,
     kinds: Vec<Kind>,
     security: Value,
+    /// For [`extras`]: the values of the strings whose names end so, and the fields that it leaves out.
+    texts: BTreeMap<String, Value>,
+    avoided: BTreeMap<String, BTreeSet<String>>,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -47,6 +54,8 @@ struct Kind {
     /// A field selector for lists and watches, by apiVersion.
     selectors: BTreeMap<String, String>,
     subresources: Vec<String>,
+    /// The annotations that the API server reads, each with some values.
+    annotations: Map<String, Value>,
     /// The templates for the subresources that change fields which the kind's own template lacks.
     bodies: BTreeMap<String, Value>,
     /// The templates for the subresources that take a POST.
@@ -112,8 +121,6 @@ fn install(plural: &str, object: &Value) -> Step {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]

@@ -40,3 +40,8 @@ pub(super) fn change(random: &mut StdRng, kind: &str) -> Vec<Step> {
     };
     steps.into_iter().map(|step| step.header("Pause", PAUSE)).collect()
 }
+
+/// Shows what admission has charged for the program's writes.
+pub(super) fn read_usage() -> Step {
+    Step::new("the quota's usage", "GET", &format!("/api/v1/namespaces/{NAMESPACE}/resourcequotas/policy"))
+}

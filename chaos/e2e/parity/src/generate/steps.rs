@@ -10,6 +10,7 @@ use rand::{
 use serde_json::{json, Value};
 
 use super::{
+    extras::Extras,
     focus::Focus,
     odd::{self, pointers},
     policy,
@@ -23,10 +24,14 @@ const MERGE: &str = "merge-patch+json";
 pub(super) const JSON_PATCH: &str = "json-patch+json";
 /// The API server has special rules for `kubectl`.
 const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
+/// The chance that a program has extra fields, and the number of bodies that show which fields its templates have.
+const EXTRAS_CHANCE: f64 = 0.7;
+const SAMPLES: usize = 8;
 
 pub(super) struct Steps<'a> {
     random: StdRng,
     focus: Focus,
+    extras: Extras,
     kind: &'a Kind,
     /// The version and the object of the current step.
     api_version: &'a str,
@@ -42,9 +47,10 @@ pub(super) struct Steps<'a> {
 
 impl<'a> Steps<'a> {
     pub fn new(random: StdRng, focus: Focus, kind: &'a Kind) -> Self {
-        Self {
+        let mut steps = Self {
             random,
             focus,
+            extras: Extras::default(),
             kind,
             api_version: "",
             name: String::new(),
@@ -52,7 +58,13 @@ impl<'a> Steps<'a> {
             deleted: BTreeSet::new(),
             has_deleted: false,
             replicas: 2,
+        };
+        if !kind.is_custom && steps.random.random_bool(EXTRAS_CHANCE) {
+            steps.choose_target();
+            let bodies = (0..SAMPLES).map(|_| steps.plain(Extent::Whole)).collect();
+            steps.extras = Extras::choose(&mut steps.random, bodies, &kind.annotations);
         }
+        steps
     }
 
     /// Waits until the kind is served, and notes where the watch starts.
@@ -72,6 +84,7 @@ impl<'a> Steps<'a> {
             self.name = name;
             steps.extend([self.remove_finalizers(), Step::new("delete", "DELETE", &self.url())]);
         }
+        steps.extend(self.kind.policies.iter().any(|kind| kind == "ResourceQuota").then(policy::read_usage));
         self.choose_target();
         steps.push(self.watch());
         steps
@@ -110,7 +123,7 @@ impl<'a> Steps<'a> {
             (46..=54, _) => self.apply(subresource, Extent::Part),
             (55..=60, _) => self.delete(),
             (61, _) => self.write("reset managers", "PATCH", "", MERGE, json!({"metadata": {"managedFields": [{}]}})),
-            (62..=64, _) => self.read(),
+            (62..=64, _) => self.read(subresource),
             (65..=74, Some((name, template))) => self.act(name, template),
             (65..=79, _) => self.apply("", Extent::Whole),
             _ => self.apply("", Extent::Part),
@@ -154,6 +167,7 @@ impl<'a> Steps<'a> {
         if extent == Extent::Whole && subresource.is_empty() {
             self.last.insert(self.name.clone(), object.clone());
         }
+        self.extras.add_to(&mut self.random, &mut object);
         if self.random.random_bool(self.focus.odd_chance) {
             let other = self.plain(Extent::Whole);
             odd::spoil(&mut self.random, &self.focus.oddity, &mut object, &other);
@@ -171,7 +185,8 @@ impl<'a> Steps<'a> {
         let manager = self.pick(&MANAGERS);
         let force = if content_type == APPLY && self.random.random_bool(0.6) { "&force=true" } else { "" };
         let option = match self.focus.option.make(&mut self.random) {
-            0 => "&dryRun=All",
+            // From a dry run that creates the object, Kubernetes returns the version that was sent.
+            0 if body["metadata"]["resourceVersion"] != "1" => "&dryRun=All",
             1..=3 => "&fieldValidation=Strict",
             4 => "&fieldValidation=Ignore",
             _ => "",
@@ -263,9 +278,12 @@ impl<'a> Steps<'a> {
     fn scale(&mut self) -> Step {
         // Always another number: otherwise kube-apiserver splits the entry of its owner, which is an intended difference.
         self.replicas += 1;
-        let (metadata, spec) = (json!({"name": self.name}), json!({"replicas": self.replicas}));
-        let body = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": spec});
+        let (mut metadata, spec) = (json!({"name": self.name}), json!({"replicas": self.replicas}));
         let (method, content_type) = self.pick(&[("PUT", "json"), ("PATCH", MERGE), ("PATCH", APPLY)]);
+        if method == "PUT" && self.random.random_bool(0.3) {
+            metadata[self.pick(&["uid", "resourceVersion"])] = "1".into();
+        }
+        let body = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": spec});
         Step { title: "scale".into(), ..self.write("", method, "scale", content_type, body) }
     }
 
@@ -299,12 +317,15 @@ impl<'a> Steps<'a> {
         .body("json", options)
     }
 
-    fn read(&mut self) -> Step {
+    fn read(&mut self, subresource: &str) -> Step {
         let form = |kind| format!("application/json;as={kind};g=meta.k8s.io;v=v1");
         let list = format!("{}?{}", self.collection(), self.selector());
         match self.random.random_range(0..4) {
             0 => Step::new("table", "GET", &format!("{list}&includeObject=None")).header("Accept", &form("Table")),
             1 => Step::new("metadata", "GET", &self.url()).header("Accept", &form("PartialObjectMetadata")),
+            2 if !subresource.is_empty() => {
+                Step::new("get subresource", "GET", &format!("{}/{subresource}", self.url()))
+            }
             _ => Step::new("list", "GET", &list),
         }
     }

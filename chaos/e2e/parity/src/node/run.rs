@@ -18,6 +18,7 @@ use super::{
 use crate::{
     program::NAMESPACE,
     steps::{failure, picked, refusal},
+    text,
 };
 
 const POD: &str = "p";
@@ -188,10 +189,6 @@ impl<'a> Run<'a> {
     fn api(&self, resource: &str) -> DynamicApi {
         self.cluster.api(resource).within(&self.namespace)
     }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 /// The patch that doubles a container's request and limit of a resource.
