@@ -78,15 +78,14 @@ fn of_pod(pod: &Value) -> Amounts {
 }
 
 /// A pod's `requests` or `limits`. During a resize it holds the greater of what it asks for and what its node gives it.
+/// An infeasible resize counts too, because the next resize would otherwise be admitted without a charge.
 fn held(pod: &Value, list: &str) -> Amounts {
     let items = |pointer: &str| pod.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
     let statuses = items("/status/initContainerStatuses").chain(items("/status/containerStatuses"));
     let statuses =
         statuses.filter(|status| status["resources"].is_object() || status["allocatedResources"].is_object());
     let statuses: BTreeMap<_, _> = statuses.rev().map(|status| (status["name"].as_str(), status)).collect();
-    let pending = items("/status/conditions").find(|condition| condition["type"] == "PodResizePending");
-    let is_feasible = pending.is_none_or(|condition| condition["reason"] != "Infeasible");
-    if statuses.is_empty() && is_feasible {
+    if statuses.is_empty() {
         return amounts::of_pod(pod, list);
     }
     // Each container counts with the first of these fields that its status has, or else with its spec.
@@ -94,8 +93,8 @@ fn held(pod: &Value, list: &str) -> Amounts {
         let of = |container: &Value| {
             let reported =
                 |field: &&str| Some(amounts::read(statuses.get(&container["name"].as_str())?.pointer(field)?));
-            let asked = || is_feasible.then(|| amounts::read(&container["resources"][list]));
-            fields.iter().filter_map(reported).find(|amounts| !amounts.is_empty()).or_else(asked).unwrap_or_default()
+            let asked = || amounts::read(&container["resources"][list]);
+            fields.iter().filter_map(reported).find(|amounts| !amounts.is_empty()).unwrap_or_else(asked)
         };
         let inits = items("/spec/initContainers").map(|init| (of(init), init["restartPolicy"] == "Always"));
         peak(items("/spec/containers").map(of), inits, |sum, more| amounts::add(sum, more.clone()), raise)

@@ -100,9 +100,7 @@ impl ServiceAllocation {
         }
         let path = Path::new("spec").child("clusterIPs");
         // Validation comes later, and refuses a changed address and a third one.
-        let kept = old
-            .map_or(0, |old| held(old, false).len())
-            .max(old_spec.is_some_and(|spec| spec["clusterIP"] == HEADLESS).into());
+        let kept = old_spec.and_then(|spec| spec["clusterIPs"].as_array()).map_or(0, Vec::len);
         for wanted in held(service, false).into_iter().take(2).skip(kept) {
             self.take(all, false, &wanted, service, &path, spec["clusterIPs"].clone()).await?;
         }
