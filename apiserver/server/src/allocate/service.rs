@@ -279,7 +279,7 @@ fn invalid(service: &Value, causes: Causes) -> ApiStatus {
     ApiStatus::invalid(&GroupKind { group: String::new(), kind: "Service".into() }, meta::name(service), causes)
 }
 
-/// An update that leaves out the node ports means to keep them.
+/// An update that omits the node ports keeps them. The Service's strategy does this too, but only after allocation.
 fn keep_allocated(service: &mut Value, old: &Value) {
     keep_node_ports(&mut service["spec"], &old["spec"]);
     if has_health_port(&service["spec"]) && has_health_port(&old["spec"]) && health_port(service).is_none() {

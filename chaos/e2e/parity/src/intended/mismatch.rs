@@ -78,9 +78,15 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn owns_taint_time(&self) -> bool {
+        // The devices of a slice are one atomic field.
+        let holds_time = |one: &Difference| {
+            let all = format!("{} {:?} {:?}", one.at, one.ours, one.theirs);
+            all.contains("f:timeAdded") || all.contains("f:devices")
+        };
         meta::api_version(self.theirs) == "resource.k8s.io/v1"
             && self.theirs["spec"].to_string().contains(r#""timeAdded":"<time>""#)
             && self.is_only_in(&[OWNERS])
+            && self.differences.iter().any(holds_time)
     }
 
     pub(super) fn omits_annotations(&self) -> bool {
