@@ -15,7 +15,12 @@ use std::{
 use parts::Part;
 use table::{Row, Table, Verdict};
 
-/// Takes its options from the environment, as `make` passes them.
+/// A page of the docs, so that a commit carries the results to the next machine.
+const TABLE: &str = "docs/contributing/release-table.md";
+const INTRODUCTION: &str =
+    "# Release table\n\n[`make release-check`](releases.md#the-release-check) writes this page.\n\n";
+
+/// Writes the logs to `dir`. Takes its options from the environment, as `make` passes them.
 pub fn run(dir: Option<String>) -> ExitCode {
     match check(Path::new(&dir.unwrap_or("run/release-check".into()))) {
         Ok(0) => ExitCode::SUCCESS,
@@ -44,8 +49,7 @@ fn check(dir: &Path) -> io::Result<usize> {
         return Err(io::Error::other("SKIP needs the PARTS to which its reason applies"));
     }
     fs::create_dir_all(dir)?;
-    let (file, begun) = (dir.join("table.md"), Instant::now());
-    let mut table = if file.exists() { Table::parse(&fs::read_to_string(&file)?) } else { Table::default() };
+    let (mut table, begun) = (read_table()?, Instant::now());
     let is_due = |part: &&Part| if chosen.is_empty() { table.is_open(part) } else { chosen.contains(&&*part.name) };
     let due: Vec<&Part> = parts.iter().filter(is_due).collect();
     for (part, number) in due.iter().zip(1..).take_while(|_| begun.elapsed().as_secs() / 60 < minutes_max) {
@@ -58,13 +62,28 @@ fn check(dir: &Path) -> io::Result<usize> {
             false => Row { verdict: Verdict::Skipped, revision: revision.clone(), minutes: 0, note: reason.clone() },
         };
         println!("{}: {:?}", part.name, row.verdict);
-        table.set(&part.name, row);
-        // An interrupted check must not lose the earlier hours.
-        fs::write(file.with_extension("part"), table.render(&parts))?;
-        fs::rename(file.with_extension("part"), &file)?;
+        table = record(&parts, part, row)?;
     }
     print!("\n{}", table.render(&parts));
     Ok(parts.iter().filter(|part| table.is_open(part)).count())
+}
+
+fn read_table() -> io::Result<Table> {
+    match fs::read_to_string(TABLE) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Table::default()),
+        text => Ok(Table::parse(&text?)),
+    }
+}
+
+/// Adds a row to the latest table, because other checks may run other parts at the same time.
+fn record(parts: &[Part], part: &Part, row: Row) -> io::Result<Table> {
+    let (directory, new) = (File::open("docs")?, format!("{TABLE}.part"));
+    directory.lock()?;
+    let mut table = read_table()?;
+    table.set(&part.name, row);
+    // An interrupted check must not lose the earlier hours.
+    fs::write(&new, format!("{INTRODUCTION}{}", table.render(parts)))?;
+    fs::rename(new, TABLE).map(|()| table)
 }
 
 fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
@@ -79,9 +98,15 @@ fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
         return Err(io::Error::other(format!("the revision changed while {} ran; its result is dropped", part.name)));
     }
     let printed = String::from_utf8_lossy(&fs::read(log)?).into_owned();
-    let note = printed.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("make")).unwrap_or_default();
+    let note = last_line(&printed, &env::current_dir()?, &env::home_dir().unwrap_or_default());
     let verdict = if status.success() { Verdict::Passed } else { Verdict::Failed };
-    Ok(Row { verdict, revision: revision.into(), minutes: begun.elapsed().as_secs().div_ceil(60), note: note.into() })
+    Ok(Row { verdict, revision: revision.into(), minutes: begun.elapsed().as_secs().div_ceil(60), note })
+}
+
+/// What a part has printed last, without the directories of this machine.
+fn last_line(printed: &str, clone: &Path, home: &Path) -> String {
+    let line = printed.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("make")).unwrap_or_default();
+    line.replace(&format!("{}/", clone.display()), "").replace(&format!("{}/.cache/", home.display()), "~/.cache/")
 }
 
 /// The commit that is checked out. Some parts record their results in the docs and in `.tsv` files.
@@ -94,5 +119,16 @@ fn clean_revision() -> io::Result<String> {
     match git(&["status", "--porcelain", "--", ".", ":!docs", ":!README.md", ":!chaos/e2e/*.tsv"])?.lines().next() {
         Some(change) => Err(io::Error::other(format!("results belong to a commit: commit or remove `{change}`"))),
         None => git(&["rev-parse", "--short=8", "HEAD"]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_names_no_directory_of_the_machine() {
+        let printed = "first\n/home/a/.cache/x wrote /home/a/src/run/y\n\nmake: *** [Makefile:1: z] Error 1\n";
+        assert_eq!(last_line(printed, Path::new("/home/a/src"), Path::new("/home/a")), "~/.cache/x wrote run/y");
     }
 }
