@@ -131,6 +131,7 @@ impl Case {
         };
         let mut lister = FixedLister::default();
         add_namespace(&mut lister, "x", &self.labels);
+        lister.add("node.k8s.io", "runtimeclasses", json!({"metadata": {"name": "vm"}}));
         for pod in &self.pods {
             let mut pod = pod.clone();
             pod["metadata"]["namespace"] = json!("x");

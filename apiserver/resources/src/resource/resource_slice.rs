@@ -176,6 +176,7 @@ pub(super) fn fits(object: &Value, field: &str, max: usize, path: &str, causes: 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::remove;
     use crate::testing::errors;
     use keelstone_machinery::testing::sound;
     use serde_json::json;
