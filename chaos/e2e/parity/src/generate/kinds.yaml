@@ -27,6 +27,7 @@ avoided:
   # Differences that docs/reference/api.md lists.
   HorizontalPodAutoscalerStatus: [currentCPUUtilizationPercentage]
   ServiceSpec: [clusterIPs]
+  NodeSystemInfo: [swap]
 
 parts:
   - &small {any: [0, 1, 2]}

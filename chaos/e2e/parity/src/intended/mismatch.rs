@@ -143,6 +143,10 @@ impl Mismatch<'_> {
                 text(&self.theirs["message"]).contains("InPlacePodVerticalScalingInitContainers")
                     && inits(self.ours) == inits(self.before)
             }
+            (201, 403) => {
+                text(&self.theirs["message"]).contains("Overhead set without")
+                    && self.step.body["spec"]["overhead"] == serde_json::json!({})
+            }
             (200, 422) => self.is_unchanged() && all_causes(self.theirs, |one| one["reason"] == "FieldValueForbidden"),
             _ => false,
         }
