@@ -171,7 +171,7 @@ impl Case<'_> {
     }
 
     /// Repeats an interrupted undo, as its user would.
-    async fn undo(&self, revision: i64, faults: Vec<Fault>) {
+    async fn undo(&self, revision: i64, had_namespace: bool, faults: Vec<Fault>) {
         let interrupted = Arc::new(Notify::new());
         let faulty =
             Faulty { inner: self.world.transport(ADMIN), faults: Mutex::new(faults), interrupted: interrupted.clone() };
@@ -193,9 +193,10 @@ impl Case<'_> {
                 () = interrupted.notified() => continue,
                 outcome = cluster.apply(&plan, &|_| {}) => assert_eq!(outcome.failures, [], "{:?}", steps(&plan)),
             }
-            let is_deleted = plan.steps.iter().any(|step| step.id.kind == "Namespace" && step.after.is_null());
-            if is_deleted {
-                return self.world.delete(&self.itself()).await;
+            // The interrupted undo may be the one that has deleted the namespace.
+            if !had_namespace {
+                let is_gone = async || self.world.get(&self.itself()).await.is_null();
+                return self.world.until("the namespace is gone", is_gone).await;
             }
             return assert_eq!(steps(&self.world.plan(&self.itself(), revision, pruning()).await), [""; 0]);
         }
@@ -209,11 +210,12 @@ impl Case<'_> {
             for edit in edits {
                 self.edit(edit).await;
             }
-            moments.push((self.at_rest().await, self.world.revision()));
+            let has_namespace = self.world.get(&self.itself()).await.is_object();
+            moments.push((self.at_rest().await, self.world.revision(), has_namespace));
         }
         // The second one undoes the undo.
-        for ((wanted, revision), faults) in moments.into_iter().zip(faults) {
-            self.undo(revision, faults).await;
+        for ((wanted, revision, had_namespace), faults) in moments.into_iter().zip(faults) {
+            self.undo(revision, had_namespace, faults).await;
             assert_eq!(self.at_rest().await, wanted);
         }
         self.world.delete(&self.itself()).await;
