@@ -52,6 +52,8 @@ pub struct Write<'a> {
     pub warnings: Vec<String>,
     /// A write may have succeeded without an answer.
     is_uncertain: bool,
+    /// What the last update has written. Unlike `after`, it lacks the owners that are restored later.
+    sent: Value,
 }
 
 impl<'a> Write<'a> {
@@ -64,6 +66,7 @@ impl<'a> Write<'a> {
             live: step.live.clone(),
             warnings: Vec::new(),
             is_uncertain: false,
+            sent: Value::Null,
         }
     }
 
@@ -105,6 +108,7 @@ impl<'a> Write<'a> {
         }
         meta::set(&mut changed, "ownerReferences", self.owners(uids));
         if changed != self.live {
+            self.sent = written(&changed);
             self.live = self.api.update(&changed.into()).await?.0;
         }
         Ok(())
@@ -126,7 +130,7 @@ impl<'a> Write<'a> {
         let is_automatic =
             step.before.is_null() && step.id.group_kind() == ("", "ServiceAccount") && step.id.name == "default";
         let is_unchanged = meta::uid(&now) == meta::uid(&step.live) && written(&now) == step.before;
-        if is_going || !(is_automatic || is_unchanged || written(&now) == self.after) {
+        if is_going || !(is_automatic || is_unchanged || [&self.after, &self.sent].contains(&&written(&now))) {
             return Err(Setback::Failed("conflict: it has changed since the plan was made; repeat the undo".into()));
         }
         self.live = now;

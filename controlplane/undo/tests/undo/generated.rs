@@ -236,3 +236,12 @@ fn an_undo_brings_back_what_was_there_and_can_be_undone() {
         runtime.block_on(case.run(&before, &after, faults));
     });
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_answer_is_no_conflict_while_the_owner_is_still_missing() {
+    let (world, job) = (World::start().await, 4);
+    world.define_widgets().await;
+    let apply = |object, value, owner| Edit::Apply { object, value, owner };
+    let (before, after) = ([apply(job, 0, None), apply(0, 0, Some(job))], [apply(0, 1, None), Edit::Delete(job)]);
+    Case { world: &world, namespace: "n".into() }.run(&before, &after, [vec![Fault::LostAnswer], Vec::new()]).await;
+}
