@@ -63,7 +63,8 @@ fn of_pod(pod: &Value) -> Amounts {
     let mut limits = held(pod, "limits");
     let mut overhead = amounts::read(&pod["spec"]["overhead"]);
     amounts::add(&mut requests, overhead.clone());
-    overhead.retain(|name, _| limits.contains_key(name));
+    // A limit of zero means no limit.
+    overhead.retain(|name, _| limits.get(name).is_some_and(|limit| !limit.is_zero()));
     amounts::add(&mut limits, overhead);
     for (name, amount) in requests {
         used.insert(format!("requests.{name}"), amount);
@@ -161,6 +162,8 @@ mod tests {
             shown("pods", pod.clone()),
             ["count/pods=1", "cpu=600m", "limits.cpu=1100m", "pods=1", "requests.a.b/gpu=2", "requests.cpu=600m"]
         );
+        pod["spec"]["containers"][0]["resources"] = json!({"limits": {"cpu": "0"}});
+        assert!(shown("pods", pod.clone()).contains(&"limits.cpu=0".to_owned()));
         pod["status"] = json!({"phase": "Failed"});
         assert_eq!(shown("pods", pod), ["count/pods=1"]);
     }
