@@ -263,12 +263,12 @@ release-check: deps-build
 
 ## Build a newer containerd than Debian's and test the agent with it (root, Go)
 containerd-2: deps
-	@$(ROCKS) && programs="$$($(SCRIPTS)/containerd)" && PATH="$$programs:$$PATH" cargo test -p keelstone-agent --test cri
+	@$(ROCKS) && programs="$$($(SCRIPTS)/containerd)" && PATH="$$programs:$$PATH" cargo test --workspace --test cri
 
 ## Compare the store with etcd on 10,000 random request sequences
 differential: deps-build
-	@$(WITH_ETCD) && export ETCD_FOLDER && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
-		cargo test -p keelstone-store-server --test it -- differential::random_programs_are --nocapture
+	@$(ROCKS) && $(WITH_ETCD) && export ETCD_FOLDER && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
+		cargo test --workspace --test it -- differential::random_programs_are --nocapture
 
 # Not `SECONDS`, which is a variable of the shell.
 FUZZ_S ?= 600
@@ -649,8 +649,8 @@ upstream:
 ## Record kube-apiserver's responses in apiserver/server/tests/recorded (Go)
 ## Options: RECORDED='part of a file name'
 record: deps build-e2e
-	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \
-		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
+	@$(ROCKS) && cargo test --workspace --test api --no-run && \
+		$(SCRIPTS)/with-kube-apiserver cargo test --offline --workspace --test api -- --ignored recorded::record
 
 SEEDS_PARITY ?= 1..500
 LEVEL ?= api
@@ -778,8 +778,8 @@ perf-check: build-chaos
 	@programs="$$($(SCRIPTS)/etcd etcdctl)" && $(SCRIPTS)/perf-check $(BIN)/keelstone "$$programs" $(LOADS)
 
 ## Kill the leader 20 times and measure how long writes stop
-failover:
-	@nice cargo run -p keelstone-store-server --example failover
+failover: deps-build
+	@$(ROCKS) && cargo build --workspace --example failover && nice $(BIN)/examples/failover
 
 ## Measure the remaining figures on a temporary cluster (root)
 figures: deps build-chaos
