@@ -105,7 +105,8 @@ fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
 
 /// What a part has printed last, without the directories of this machine.
 fn last_line(printed: &str, clone: &Path, home: &Path) -> String {
-    let line = printed.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("make")).unwrap_or_default();
+    let has_words = |line: &&str| line.contains(char::is_alphabetic) && !line.starts_with("make");
+    let line = printed.lines().rfind(has_words).unwrap_or_default();
     line.replace(&format!("{}/", clone.display()), "").replace(&format!("{}/.cache/", home.display()), "~/.cache/")
 }
 
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_row_names_no_directory_of_the_machine() {
-        let printed = "first\n/home/a/.cache/x wrote /home/a/src/run/y\n\nmake: *** [Makefile:1: z] Error 1\n";
+        let printed = "first\n/home/a/.cache/x wrote /home/a/src/run/y\n}\n\nmake: *** [Makefile:1: z] Error 1\n";
         assert_eq!(last_line(printed, Path::new("/home/a/src"), Path::new("/home/a")), "~/.cache/x wrote run/y");
     }
 }
