@@ -19,6 +19,8 @@ use table::{Row, Table, Verdict};
 const TABLE: &str = "docs/contributing/release-table.md";
 const INTRODUCTION: &str =
     "# Release table\n\n[`make release-check`](releases.md#the-release-check) writes this page.\n\n";
+/// Not passed on, because some parts have options with the same names.
+const OWN_OPTIONS: [&str; 3] = ["PARTS", "SKIP", "MINUTES"];
 
 /// Writes the logs to `dir`. Takes its options from the environment, as `make` passes them.
 pub fn run(dir: Option<String>) -> ExitCode {
@@ -37,11 +39,13 @@ pub fn run(dir: Option<String>) -> ExitCode {
 
 /// Returns the number of open parts.
 fn check(dir: &Path) -> io::Result<usize> {
-    let [chosen, reason, minutes] = ["PARTS", "SKIP", "MINUTES"].map(|name| env::var(name).unwrap_or_default());
+    let [chosen, reason, minutes] = OWN_OPTIONS.map(|name| env::var(name).unwrap_or_default());
     let minutes_max = if minutes.is_empty() { Ok(u64::MAX) } else { minutes.parse() };
     let minutes_max = minutes_max.map_err(|_| io::Error::other("MINUTES must be a whole number"))?;
     let (chosen, revision): (Vec<&str>, _) = (chosen.split_whitespace().collect(), clean_revision()?);
-    let parts = parts::all(&fs::read_to_string("Makefile")?, &revision);
+    let makefile = fs::read_to_string("Makefile")?;
+    let parts = parts::all(&makefile, &revision);
+    let caveat = caveat(&makefile, |name| env::var_os(name).is_some_and(|value| !value.is_empty()));
     if let Some(unknown) = chosen.iter().find(|name| parts.iter().all(|part| part.name != **name)) {
         return Err(io::Error::other(format!("there is no part {unknown}; `make release-check MINUTES=0` lists them")));
     }
@@ -57,7 +61,7 @@ fn check(dir: &Path) -> io::Result<usize> {
             true => {
                 let log = dir.join(format!("{}.log", part.name));
                 println!("{number} of {}: make {} > {}", due.len(), part.arguments, log.display());
-                make(part, &log, &revision)?
+                make(part, &log, &revision, &caveat)?
             }
             false => Row { verdict: Verdict::Skipped, revision: revision.clone(), minutes: 0, note: reason.clone() },
         };
@@ -86,11 +90,11 @@ fn record(parts: &[Part], part: &Part, row: Row) -> io::Result<Table> {
     fs::rename(new, TABLE).map(|()| table)
 }
 
-fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
+fn make(part: &Part, log: &Path, revision: &str, caveat: &str) -> io::Result<Row> {
     let (output, begun, mut make) = (File::create(log)?, Instant::now(), Command::new("make"));
-    // A part may skip nothing, and some parts have options with the same names as ours.
+    // A part may skip nothing.
     make.arg("--no-print-directory").args(part.arguments.split(' ')).env("COMPLETE", "1");
-    for name in ["MAKEFLAGS", "PARTS", "SKIP", "MINUTES"] {
+    for name in OWN_OPTIONS.into_iter().chain(["MAKEFLAGS"]) {
         make.env_remove(name);
     }
     let status = make.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).status()?;
@@ -98,9 +102,16 @@ fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
         return Err(io::Error::other(format!("the revision changed while {} ran; its result is dropped", part.name)));
     }
     let printed = String::from_utf8_lossy(&fs::read(log)?).into_owned();
-    let note = last_line(&printed, &env::current_dir()?, &env::home_dir().unwrap_or_default());
+    let note = caveat.to_owned() + &last_line(&printed, &env::current_dir()?, &env::home_dir().unwrap_or_default());
     let verdict = if status.success() { Verdict::Passed } else { Verdict::Failed };
     Ok(Row { verdict, revision: revision.into(), minutes: begun.elapsed().as_secs().div_ceil(60), note })
+}
+
+/// Names the options that the parts inherit, so that a narrowed run does not pass for a whole one. Their values may be
+/// directories of this machine.
+fn caveat(makefile: &str, is_set: impl Fn(&str) -> bool) -> String {
+    let is_inherited = |name: &&str| is_set(name) && !OWN_OPTIONS.contains(name) && *name != "COMPLETE";
+    parts::options(makefile).into_iter().filter(is_inherited).map(|name| format!("[{name} is set] ")).collect()
 }
 
 /// What a part has printed last, without the directories of this machine.
@@ -126,6 +137,13 @@ fn clean_revision() -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_row_names_the_options_that_its_part_inherits() {
+        let makefile = "## Options: PARTS=a COMPLETE=1 QUICK=1\n## FOCUS='a b' SEED=n\nx:\n\tPATH=y z\n";
+        assert_eq!(caveat(makefile, |name| name != "SEED"), "[FOCUS is set] [QUICK is set] ");
+        assert_eq!(caveat(makefile, |_| false), "");
+    }
 
     #[test]
     fn a_row_names_no_directory_of_the_machine() {

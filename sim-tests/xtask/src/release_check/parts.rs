@@ -1,5 +1,7 @@
 //! The parts of the release's checklist. Each is one call of `make`.
 
+use std::collections::BTreeSet;
+
 use crate::released::names::make_targets;
 
 /// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
@@ -54,11 +56,24 @@ pub fn all(makefile: &str, revision: &str) -> Vec<Part> {
     parts
 }
 
+/// The variables that the help texts name, as in `FOCUS='part of a name'`. They can narrow or change what a part tests.
+pub fn options(makefile: &str) -> BTreeSet<&str> {
+    let words = makefile.lines().filter_map(|line| line.strip_prefix("## ")).flat_map(str::split_whitespace);
+    words.filter_map(|word| Some(word.split_once('=')?.0)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const MAKEFILE: &str = include_str!("../../../../Makefile");
+
+    #[test]
+    fn the_options_are_those_of_the_help_texts() {
+        let options = options(MAKEFILE);
+        assert!(options.is_superset(&["CASES", "FOCUS", "OLD", "PROGRAM", "QUICK", "SEEDS"].into()), "{options:?}");
+        assert!(options.is_disjoint(&["CARGO_TARGET_DIR", "PATH", "SHELL"].into()), "{options:?}");
+    }
 
     #[test]
     fn each_part_is_a_target_and_each_suite_is_a_part() {
