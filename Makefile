@@ -371,7 +371,7 @@ TABLES ?= kinds workloads dual-stack faults helm database
 ## Test kubectl and Helm with real containers (root, Go)
 ## Options: TABLES="kinds workloads dual-stack faults helm database"
 e2e-long: deps build-chaos
-	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/go-program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
+	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
 
