@@ -78,7 +78,7 @@ def visit(address: str) -> Visitor:
     return Visitor(address)
 
 
-def start_webhook(master: Machine, worker: Machine, **spec: object) -> None:
+def start_webhook(master: Machine, worker: Machine, *flags: str, **spec: object) -> None:
     """It is asked about the ConfigMaps that have its name as a label."""
     name = f"hook-{worker}"
     subject = f"-subj /CN={name} -addext subjectAltName=DNS:{name}.default.svc"
@@ -86,7 +86,7 @@ def start_webhook(master: Machine, worker: Machine, **spec: object) -> None:
     kubectl(master, f"create secret tls {name} --cert /mnt/tls.crt --key /mnt/tls.key")
     container: dict[str, object] = {
         "image": "keelstone.local/visits:1",
-        "command": ["python3", "-c", (HERE / "webhook.py").read_text()],
+        "command": ["python3", "-c", (HERE / "webhook.py").read_text(), *flags],
         "volumeMounts": [{"name": "tls", "mountPath": "/tls"}],
     }
     apply(master, pod_on(worker, name, container, volumes=[{"name": "tls", "secret": {"secretName": name}}], **spec))
@@ -110,7 +110,8 @@ def reaches(master: Machine, worker: Machine) -> None:
     def webhook_answers() -> bool:
         marked = {"metadata": {"generateName": "marked-", "labels": {"hook": f"hook-{worker}"}}}
         _, text = Api.of_admin(master).ask("/api/v1/namespaces/default/configmaps", marked, master.address, 15)
-        return "the webhook has answered" in text
+        demand("the webhook has answered" in text, f"the webhook has caused this response: {text}")
+        return True
 
     eventually(f"{master} calls the webhook on {worker}", webhook_answers)
     # An agent that has just started does not know its pods yet.
@@ -175,7 +176,7 @@ def routed_subnets_and_nat() -> None:
     for worker in (w1, w2, hidden):
         start_server(m1, worker)
     for worker in (w1, hidden):
-        start_webhook(m1, worker)
+        start_webhook(m1, worker, "--without-length")
     other = kubectl(m1, "get pod w2 -o 'jsonpath={.status.podIP}'")
     demand(fetch(m1, w1, other) == "w2", "pods in different subnets reach each other")
     port = kubectl(m1, "get service web -o 'jsonpath={.spec.ports[0].nodePort}'")

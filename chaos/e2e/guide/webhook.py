@@ -2,6 +2,7 @@
 
 import json
 import ssl
+import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 
@@ -10,11 +11,15 @@ class Refuser(BaseHTTPRequestHandler):
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         uid = review.pop("request")["uid"]
         review["response"] = {"uid": uid, "allowed": False, "status": {"message": "the webhook has answered"}}
-        # Without a length, the body ends with the connection, which Python closes without TLS's close_notify.
+        body = json.dumps(review).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
+        # Without a length, the body ends with the connection, which Python closes without TLS's close_notify.
+        # Release 0.2.0 refuses such a response.
+        if "--without-length" not in sys.argv:
+            self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(json.dumps(review).encode())
+        self.wfile.write(body)
 
 
 if __name__ == "__main__":
