@@ -60,6 +60,12 @@ pub fn add(sum: &mut Amounts, more: Amounts) {
     }
 }
 
+/// Adds a pod's overhead to its limits. A resource whose limit is missing or zero stays unlimited.
+pub fn add_to_limits(limits: &mut Amounts, mut overhead: Amounts) {
+    overhead.retain(|name, _| limits.get(name).is_some_and(|limit| !limit.is_zero()));
+    add(limits, overhead);
+}
+
 /// Makes each amount the greater of the two.
 pub fn raise(greatest: &mut Amounts, others: &Amounts) {
     for (name, amount) in others {

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::{
-    amounts::{peak, raise},
+    amounts::{add_to_limits, peak, raise},
     quantity::Quantity,
 };
 use serde_json::Value;
@@ -61,11 +61,9 @@ fn of_pod(pod: &Value) -> Amounts {
     let mut used = Amounts::from([("pods".to_owned(), Quantity::from_units(1))]);
     let mut requests = held(pod, "requests");
     let mut limits = held(pod, "limits");
-    let mut overhead = amounts::read(&pod["spec"]["overhead"]);
+    let overhead = amounts::read(&pod["spec"]["overhead"]);
     amounts::add(&mut requests, overhead.clone());
-    // A limit of zero means no limit.
-    overhead.retain(|name, _| limits.get(name).is_some_and(|limit| !limit.is_zero()));
-    amounts::add(&mut limits, overhead);
+    add_to_limits(&mut limits, overhead);
     for (name, amount) in requests {
         used.insert(format!("requests.{name}"), amount);
         // Resources with a domain have the long name alone.

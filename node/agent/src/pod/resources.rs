@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity as Text,
 };
 use keelstone_machinery::{
-    amounts::{add, peak, raise, Amounts},
+    amounts::{add, add_to_limits, peak, raise, Amounts},
     quantity::Quantity,
 };
 
@@ -79,10 +79,11 @@ fn total<'a>(
     let inits = view.inits().iter().map(|init| (amounts(of(init), side), is_sidecar(init)));
     let mut total = peak(mains, inits, |sum, more| add(sum, more.clone()), raise);
     total.extend(amounts(own, side).into_iter().filter(|(name, _)| is_of_pods(name)));
-    let mut overhead = parsed(view.pod.spec.as_ref().and_then(|spec| spec.overhead.as_ref()));
-    // The overhead does not limit what has no limit.
-    overhead.retain(|name, _| side == Side::Requests || total.get(name).is_some_and(|limit| !limit.is_zero()));
-    add(&mut total, overhead);
+    let overhead = parsed(view.pod.spec.as_ref().and_then(|spec| spec.overhead.as_ref()));
+    match side {
+        Side::Requests => add(&mut total, overhead),
+        Side::Limits => add_to_limits(&mut total, overhead),
+    }
     total
 }
 
