@@ -83,8 +83,17 @@ fn last(folder: &Path) -> Option<Release> {
 
 /// The note keeps older releases from starting, so a master of a record writes it only once the upgrade is finalized.
 pub async fn note_start_when_finalized(folder: PathBuf, mut records: watch::Receiver<Record>) {
+    note_downgrade(&folder);
     if records.wait_for(|record| record.config().is_finalized()).await.is_ok() {
         note_start(&folder);
+    }
+}
+
+/// Replaces the note of a newer release, so that the next start does not need `--ignore-version-skew`. That prevents no
+/// rollback, so it does not wait for a finalized upgrade.
+pub fn note_downgrade(dir: &Path) {
+    if last(dir).zip(own().ok()).is_some_and(|(last, own)| last.ahead_of(own) > 0) {
+        note_start(dir);
     }
 }
 

@@ -38,7 +38,7 @@ impl Release {
 
     /// By how many minor releases this one is newer; 0 if it is not. Nobody knows the last minor release of an earlier
     /// major one, so `other` is taken for that.
-    fn ahead_of(self, other: Self) -> u32 {
+    pub(super) fn ahead_of(self, other: Self) -> u32 {
         match self.major.checked_sub(other.major) {
             None => 0,
             Some(0) => self.minor.saturating_sub(other.minor),
