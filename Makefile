@@ -266,6 +266,7 @@ containerd-2: deps
 	@$(ROCKS) && programs="$$($(SCRIPTS)/containerd)" && PATH="$$programs:$$PATH" cargo test --workspace --test cri
 
 ## Compare the store with etcd on 10,000 random request sequences
+## Options: DIFFERENTIAL_PROGRAMS=n
 differential: deps-build
 	@$(ROCKS) && $(WITH_ETCD) && export ETCD_FOLDER && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
 		cargo test --workspace --test it -- differential::random_programs_are --nocapture

@@ -21,6 +21,9 @@ const INTRODUCTION: &str =
     "# Release table\n\n[`make release-check`](releases.md#the-release-check) writes this page.\n\n";
 /// Not passed on, because some parts have options with the same names.
 const OWN_OPTIONS: [&str; 3] = ["PARTS", "SKIP", "MINUTES"];
+/// Options that fit the check to a machine, and cannot make a part test less.
+const MACHINE_OPTIONS: [&str; 9] =
+    ["CACHE", "CHAOS", "COMPLETE", "DIR", "DIST", "KUBECTL_MIRROR", "KUBE_PROMETHEUS", "PORT", "PROCS"];
 
 /// Writes the logs to `dir`. Takes its options from the environment, as `make` passes them.
 pub fn run(dir: Option<String>) -> ExitCode {
@@ -45,7 +48,11 @@ fn check(dir: &Path) -> io::Result<usize> {
     let (chosen, revision): (Vec<&str>, _) = (chosen.split_whitespace().collect(), clean_revision()?);
     let makefile = fs::read_to_string("Makefile")?;
     let parts = parts::all(&makefile, &revision);
-    let caveat = caveat(&makefile, |name| env::var_os(name).is_some_and(|value| !value.is_empty()));
+    if let Some(name) = narrowing_option(&makefile, |name| env::var_os(name).is_some()) {
+        return Err(io::Error::other(format!(
+            "{name} changes what a part tests: unset it, or run that target directly"
+        )));
+    }
     if let Some(unknown) = chosen.iter().find(|name| parts.iter().all(|part| part.name != **name)) {
         return Err(io::Error::other(format!("there is no part {unknown}; `make release-check MINUTES=0` lists them")));
     }
@@ -61,7 +68,7 @@ fn check(dir: &Path) -> io::Result<usize> {
             true => {
                 let log = dir.join(format!("{}.log", part.name));
                 println!("{number} of {}: make {} > {}", due.len(), part.arguments, log.display());
-                make(part, &log, &revision, &caveat)?
+                make(part, &log, &revision)?
             }
             false => Row { verdict: Verdict::Skipped, revision: revision.clone(), minutes: 0, note: reason.clone() },
         };
@@ -90,7 +97,7 @@ fn record(parts: &[Part], part: &Part, row: Row) -> io::Result<Table> {
     fs::rename(new, TABLE).map(|()| table)
 }
 
-fn make(part: &Part, log: &Path, revision: &str, caveat: &str) -> io::Result<Row> {
+fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
     let (output, begun, mut make) = (File::create(log)?, Instant::now(), Command::new("make"));
     // A part may skip nothing.
     make.arg("--no-print-directory").args(part.arguments.split(' ')).env("COMPLETE", "1");
@@ -102,16 +109,15 @@ fn make(part: &Part, log: &Path, revision: &str, caveat: &str) -> io::Result<Row
         return Err(io::Error::other(format!("the revision changed while {} ran; its result is dropped", part.name)));
     }
     let printed = String::from_utf8_lossy(&fs::read(log)?).into_owned();
-    let note = caveat.to_owned() + &last_line(&printed, &env::current_dir()?, &env::home_dir().unwrap_or_default());
+    let note = last_line(&printed, &env::current_dir()?, &env::home_dir().unwrap_or_default());
     let verdict = if status.success() { Verdict::Passed } else { Verdict::Failed };
     Ok(Row { verdict, revision: revision.into(), minutes: begun.elapsed().as_secs().div_ceil(60), note })
 }
 
-/// Names the options that the parts inherit, so that a narrowed run does not pass for a whole one. Their values may be
-/// directories of this machine.
-fn caveat(makefile: &str, is_set: impl Fn(&str) -> bool) -> String {
-    let is_inherited = |name: &&str| is_set(name) && !OWN_OPTIONS.contains(name) && *name != "COMPLETE";
-    parts::options(makefile).into_iter().filter(is_inherited).map(|name| format!("[{name} is set] ")).collect()
+/// An option with which a partial run would pass for a whole one.
+fn narrowing_option(makefile: &str, is_set: impl Fn(&str) -> bool) -> Option<&str> {
+    let is_allowed = |name| OWN_OPTIONS.contains(&name) || MACHINE_OPTIONS.contains(&name);
+    parts::options(makefile).into_iter().find(|name| is_set(name) && !is_allowed(*name))
 }
 
 /// What a part has printed last, without the directories of this machine.
@@ -139,10 +145,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_names_the_options_that_its_part_inherits() {
-        let makefile = "## Options: PARTS=a COMPLETE=1 QUICK=1\n## FOCUS='a b' SEED=n\nx:\n\tPATH=y z\n";
-        assert_eq!(caveat(makefile, |name| name != "SEED"), "[FOCUS is set] [QUICK is set] ");
-        assert_eq!(caveat(makefile, |_| false), "");
+    fn only_options_that_can_narrow_a_part_are_refused() {
+        let makefile = include_str!("../../../../Makefile");
+        for option in ["DIFFERENTIAL_PROGRAMS", "FOCUS", "OLD", "PROGRAM", "QUICK", "SEEDS_LIFECYCLE"] {
+            assert_eq!(narrowing_option(makefile, |name| name == option), Some(option));
+        }
+        for other in ["CARGO_TARGET_DIR", "COMPLETE", "DIR", "PARTS", "PATH", "PROCS", "SHELL"] {
+            assert_eq!(narrowing_option(makefile, |name| name == other), None);
+        }
     }
 
     #[test]
