@@ -40,9 +40,8 @@ pub async fn settings_change(member: &Member, flags: &Flags) {
 pub async fn serve(member: &Member, flags: &Flags, root_dir: &Path, port: u16) {
     member.open_tunnels(port);
     follow_ingress(member, flags).await;
-    skew::note_downgrade(root_dir);
-    member.wait_for_config(ClusterConfig::is_finalized).await;
-    skew::note_start(root_dir);
+    let is_finalized = async { member.wait_for_config(ClusterConfig::is_finalized).await.is_finalized() };
+    skew::note_start_when_finalized(root_dir.into(), is_finalized).await;
     std::future::pending().await
 }
 

@@ -257,7 +257,9 @@ pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Fa
         let options = ConfigOptions::new(reader.file.clone(), Arc::new(reader), flags.cluster.clone(), window);
         let own = keys.start_configured(&env, &master, arguments.backup_dir.as_deref(), encryption, options).await?;
         monitor::add_record(&mut monitoring, &own);
-        env.spawn(skew::note_start_when_finalized(arguments.data_dir.clone(), own.records()));
+        let mut records = own.records();
+        let is_finalized = async move { records.wait_for(|record| record.config().is_finalized()).await.is_ok() };
+        env.spawn(skew::note_start_when_finalized(arguments.data_dir.clone(), is_finalized));
         configurator = Some(own);
     } else {
         skew::note_start(&arguments.data_dir);

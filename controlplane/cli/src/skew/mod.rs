@@ -6,16 +6,16 @@ pub mod rules;
 
 use std::{
     fs,
+    future::Future,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use clap::Args;
 use keelstone_env::{ClientTls, Env};
-use keelstone_lifecycle::{record::Record, Role};
+use keelstone_lifecycle::Role;
 use keelstone_probe as probe;
 use serde_json::Value;
-use tokio::sync::watch;
 
 use self::rules::{Release, Start};
 use crate::{failure::Failure, host::unless_missing};
@@ -81,19 +81,12 @@ fn last(folder: &Path) -> Option<Release> {
     Release::parse(&fs::read_to_string(folder.join(NOTE)).ok()?)
 }
 
-/// The note keeps older releases from starting, so a master of a record writes it only once the upgrade is finalized.
-pub async fn note_start_when_finalized(folder: PathBuf, mut records: watch::Receiver<Record>) {
-    note_downgrade(&folder);
-    if records.wait_for(|record| record.config().is_finalized()).await.is_ok() {
-        note_start(&folder);
-    }
-}
-
-/// Replaces the note of a newer release, so that the next start does not need `--ignore-version-skew`. That prevents no
-/// rollback, so it does not wait for a finalized upgrade.
-pub fn note_downgrade(dir: &Path) {
-    if last(dir).zip(own().ok()).is_some_and(|(last, own)| last.ahead_of(own) > 0) {
-        note_start(dir);
+/// The note keeps older releases from starting, so it is written only once the upgrade is finalized. The note of a newer
+/// release is replaced immediately: that prevents no rollback, and the next start needs no `--ignore-version-skew`.
+pub async fn note_start_when_finalized(dir: PathBuf, is_finalized: impl Future<Output = bool>) {
+    let is_downgrade = last(&dir).zip(own().ok()).is_some_and(|(last, own)| own.is_downgrade_from(last));
+    if is_downgrade || is_finalized.await {
+        note_start(&dir);
     }
 }
 

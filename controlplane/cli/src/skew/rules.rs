@@ -36,9 +36,14 @@ impl Release {
         }
     }
 
+    /// Patch releases do not count.
+    pub(super) fn is_downgrade_from(self, last: Self) -> bool {
+        last.ahead_of(self) > 0
+    }
+
     /// By how many minor releases this one is newer; 0 if it is not. Nobody knows the last minor release of an earlier
     /// major one, so `other` is taken for that.
-    pub(super) fn ahead_of(self, other: Self) -> u32 {
+    fn ahead_of(self, other: Self) -> u32 {
         match self.major.checked_sub(other.major) {
             None => 0,
             Some(0) => self.minor.saturating_sub(other.minor),
@@ -82,7 +87,7 @@ impl Start {
 
     pub fn breach(&self) -> Option<Breach> {
         let own = self.own;
-        if let Some(last) = self.last.filter(|last| last.ahead_of(own) > 0) {
+        if let Some(last) = self.last.filter(|last| own.is_downgrade_from(*last)) {
             let text = format!("this machine has run {last}, and cannot be downgraded to {own}: install {last} again");
             return Some(Breach { text, refuses_start: true });
         }
