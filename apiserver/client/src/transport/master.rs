@@ -80,8 +80,8 @@ pub(super) struct Master {
     has_broken: AtomicBool,
     /// The tasks of all open connections.
     connections: Mutex<Vec<AbortHandle>>,
-    /// Held while dialling, so that one failure answers all waiting requests. It holds the time of the last failure.
-    dialling: tokio::sync::Mutex<Option<Instant>>,
+    /// Held while dialling, so that one failure answers all waiting requests. It holds the last failure.
+    dialling: tokio::sync::Mutex<Option<(Instant, TransportError)>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -203,16 +203,11 @@ impl Master {
         if !lock(&self.streams).may_connect() {
             return Err(TransportError::NotSent(format!("{}: too many requests are open", self.address)));
         }
-        if failed.is_some_and(|at| at > waiting_since) {
-            return Err(TransportError::NotSent(format!("{}: just failed to connect", self.address)));
+        if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at > waiting_since) {
+            return Err(error.clone());
         }
-        match self.dial().await {
-            Ok(link) => Ok(link),
-            Err(error) => {
-                *failed = Some(self.env.now());
-                Err(TransportError::NotSent(format!("{}: {error}", self.address)))
-            }
-        }
+        let link = self.dial().await.map_err(|error| TransportError::NotSent(format!("{}: {error}", self.address)));
+        link.inspect_err(|error| *failed = Some((self.env.now(), error.clone())))
     }
 
     async fn dial(&self) -> io::Result<Link> {

@@ -340,6 +340,16 @@ async fn only_a_write_that_was_turned_down_is_sent_again() {
 }
 
 #[tokio::test]
+async fn all_requests_that_wait_for_one_connection_learn_why_it_failed() {
+    let closed = Env::os().net().bind("127.0.0.1:0").await.unwrap().address();
+    let transport = TcpTransport::new(&Env::os(), TcpOptions::new(vec![closed])).unwrap();
+    for sent in futures::future::join_all((0..3).map(|_| transport.send(write().body(Bytes::new()).unwrap()))).await {
+        let error = sent.map(drop).unwrap_err().to_string();
+        assert!(error.contains("refused"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_fenced_write_passes_a_master_of_a_release_without_fences() {
     let fenced = || write().header(FENCE_HEADER, "1").body(Bytes::new()).unwrap();
     let transport = transport_to(vec![vec![Reply::Status(421)], vec![Reply::Fenced]]).await;
