@@ -6,7 +6,7 @@ use base64::Engine;
 use serde_json::{Map, Value};
 
 use crate::codec::protobuf::zero;
-use crate::codec::{duration, json_type, time, BASE64};
+use crate::codec::{duration, json_type, time, whole_floats_to_integers, BASE64};
 use crate::constants::STRICT_ERRORS_MAX;
 use crate::facts::{disabled_fields, Facts, Shape, TypeFacts, TypeId};
 use crate::field::{quoted, Step};
@@ -360,19 +360,28 @@ impl Pruner {
                 }
                 _ => self.mistyped(owner, shape, value, at),
             },
-            Shape::OrBool(inner) if !value.is_boolean() => self.value(owner, inner, value, at),
+            Shape::OrBool(inner) if !value.is_boolean() => self.nested_schema(owner, inner, value, at),
             Shape::OrList(inner) => match value {
                 Value::Array(list) => {
                     for (index, item) in list.iter_mut().enumerate() {
-                        self.value(owner, inner, item, &Step::Index(at, index));
+                        self.nested_schema(owner, inner, item, &Step::Index(at, index));
                     }
                 }
-                value => self.value(owner, inner, value, at),
+                Value::Object(_) => self.nested_schema(owner, inner, value, at),
+                _ => *value = Value::Null,
             },
             Shape::Raw | Shape::Fields | Shape::Any | Shape::OrBool(_) => {}
             _ if value.is_null() => *value = zero(shape),
             _ => self.scalar(owner, shape, value, at),
         }
+    }
+
+    /// The `items` or `additionalProperties` of a CRD's schema. Kubernetes silently drops unknown keywords there, also in
+    /// a strict request, so a CRD that has some must install here too.
+    fn nested_schema(&mut self, owner: &TypeFacts, shape: &Shape, value: &mut Value, at: &Step) {
+        let reported = self.unknown.len();
+        self.value(owner, shape, value, at);
+        self.unknown.truncate(reported);
     }
 
     fn scalar(&mut self, owner: &TypeFacts, shape: &Shape, value: &mut Value, at: &Step) {
@@ -381,7 +390,10 @@ impl Pruner {
             Shape::Bool => value.is_boolean(),
             Shape::Int32 => value.as_i64().is_some_and(|v| i32::try_from(v).is_ok()),
             Shape::Int64 => value.is_i64(),
-            Shape::Float64 => value.is_number(),
+            Shape::Float64 => {
+                whole_floats_to_integers(value);
+                value.is_number()
+            }
             Shape::IntOrString => value.is_string() || value.as_i64().is_some_and(|v| i32::try_from(v).is_ok()),
             _ => return self.text_form(owner, shape, value, at),
         };

@@ -5,6 +5,7 @@
 
 mod conversion;
 mod default_values;
+mod keywords;
 mod rules;
 mod status;
 mod structure;

@@ -6,7 +6,11 @@ use keelstone_cel::Rules;
 use keelstone_machinery::field::{Causes, Path};
 use serde_json::Value;
 
-use super::{default_values, items, structure, text};
+use super::{
+    default_values, items,
+    keywords::{is_set, sets_only},
+    structure, text,
+};
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
 /// The keywords that the root of a schema may have if the subresource `status` is on.
@@ -49,9 +53,7 @@ struct Position<'a> {
 /// Errors of a version's schema.
 pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
     let mut found = Causes::new();
-    let is_set = |value: &Value| !matches!(value, Value::Null | Value::Bool(false));
-    let named = schema.as_object().into_iter().flatten().filter(|(_, value)| is_set(value));
-    if has_status && named.into_iter().any(|(name, _)| !AT_ROOT.contains(&name.as_str())) {
+    if has_status && !sets_only(schema, &AT_ROOT) {
         let detail = format!(
             "only [{}] fields are allowed at the root of the schema if the status subresource is enabled",
             AT_ROOT.join(" ")
@@ -69,6 +71,10 @@ pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
     }
     found.extend(structural);
     check_part(schema, Position { is_root: true, ..Position::default() }, at, &mut found);
+    // Kubernetes reports this keyword at the root.
+    if found.list().iter().any(|cause| cause.field.ends_with(".$schema")) {
+        found.invalid(at, "", "has an unsupported keyword");
+    }
     if found.is_empty() {
         Rules::validate(schema, at, &mut found);
     }
@@ -102,14 +108,8 @@ fn check_words(schema: &Value, position: Position, at: &Path, causes: &mut Cause
     if let Some(why) = position.no_defaults.filter(|_| !schema["default"].is_null()) {
         causes.forbidden(&at.child("default"), &format!("must not be set {why}"));
     }
-    let is_empty = |value: &Value| match value {
-        Value::Null => true,
-        Value::Object(map) => map.is_empty(),
-        Value::String(text) => text.is_empty(),
-        _ => false,
-    };
-    for name in ["id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"] {
-        if !is_empty(&schema[name]) {
+    for name in ["id", "$schema", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"] {
+        if is_set(schema, name) {
             causes.forbidden(&at.child(name), &format!("{name} is not supported"));
         }
     }

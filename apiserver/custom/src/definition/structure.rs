@@ -1,9 +1,13 @@
 //! Structural schemas: each value has a type outside of `allOf`, `anyOf`, `oneOf` and `not`, in which there are only checks.
 
 use keelstone_machinery::field::{Causes, Path};
-use serde_json::{json, Value};
+use serde_json::Value;
 
-use super::{items, text};
+use super::{
+    items,
+    keywords::{is_set, sets_only},
+    text,
+};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Level {
@@ -51,10 +55,7 @@ fn invariants(schema: &Value, level: Level, at: &Path, causes: &mut Causes) {
             causes.invalid(&at.child(name), true, "must be false if x-kubernetes-int-or-string is true");
         }
     }
-    let either = json!([{"type": "integer"}, {"type": "string"}]);
-    let skip_any = schema["anyOf"] == either;
-    let skip_first = schema["allOf"][0]["anyOf"] == either;
-    checks(schema, skip_any, skip_first, at, causes);
+    checks(schema, is_int_or_string(schema), is_int_or_string(&schema["allOf"][0]), at, causes);
 
     let at_kind = at.child("type");
     if embedded && kind != "object" {
@@ -87,6 +88,12 @@ fn invariants(schema: &Value, level: Level, at: &Path, causes: &mut Causes) {
     }
 }
 
+/// The only alternatives that may have types.
+fn is_int_or_string(schema: &Value) -> bool {
+    items(schema, "anyOf").map(|one| text(one, "type")).eq(["integer", "string"])
+        && items(schema, "anyOf").all(|one| sets_only(one, &["type"]))
+}
+
 /// Checks the schemas that are given for apiVersion, kind and metadata.
 fn meta_fields(schema: &Value, level: Level, embedded: bool, at: &Path, causes: &mut Causes) {
     let is_object = level == Level::Root || embedded;
@@ -102,10 +109,7 @@ fn meta_fields(schema: &Value, level: Level, embedded: bool, at: &Path, causes: 
     }
     let restricts = |name: &String| ["name", "generateName"].contains(&name.as_str());
     let only_names = metadata["properties"].as_object().is_none_or(|fields| fields.keys().all(restricts));
-    let others = metadata.as_object().into_iter().flatten().any(|(name, value)| {
-        !["type", "properties", "default", "description"].contains(&name.as_str()) && !value.is_null()
-    });
-    if !only_names || others || !text(metadata, "description").is_empty() {
+    if !only_names || !sets_only(metadata, &["type", "properties", "default"]) {
         let detail = "must not specify anything other than name and generateName, but metadata is implicitly specified";
         causes.forbidden(&at.child("properties").key("metadata"), detail);
     }
@@ -140,12 +144,6 @@ fn nested(schema: &Value, skip_any: bool, at: &Path, causes: &mut Causes) {
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         nested(field, false, &at.child("properties").key(name), causes);
     }
-    let is_set = |name: &str| match &schema[name] {
-        Value::Null | Value::Bool(false) => false,
-        Value::String(text) => !text.is_empty() || name.starts_with("x-kubernetes-"),
-        Value::Array(list) => !list.is_empty(),
-        _ => true,
-    };
     for (name, must) in [
         ("type", "empty"),
         ("additionalProperties", "undefined"),
@@ -161,7 +159,7 @@ fn nested(schema: &Value, skip_any: bool, at: &Path, causes: &mut Causes) {
         ("x-kubernetes-map-type", "undefined"),
         ("x-kubernetes-validations", "empty"),
     ] {
-        if is_set(name) {
+        if is_set(schema, name) && (name != "additionalProperties" || schema[name] != false) {
             causes.forbidden(&at.child(name), &format!("must be {must} to be structural"));
         }
     }

@@ -58,9 +58,11 @@ pub fn check(spec: &Value, at: &Path, causes: &mut Causes) {
         let detail = "must have exactly one version marked as storage version";
         causes.invalid(&all, spec["versions"].clone(), detail);
     }
-    let has_status = items(spec, "versions").any(|version| version["subresources"]["status"].is_object());
-    for (at, schema) in parts(spec, "schema", "validation", at) {
+    let schemas = parts(spec, "schema", "validation", at);
+    for (index, (at, schema)) in schemas.iter().enumerate() {
         if schema["openAPIV3Schema"].is_object() {
+            let mut users = items(spec, "versions").enumerate().filter(|(own, _)| schemas.len() == 1 || *own == index);
+            let has_status = users.any(|(_, version)| version["subresources"]["status"].is_object());
             rules::check(&schema["openAPIV3Schema"], has_status, &at.child("openAPIV3Schema"), causes);
         }
     }
