@@ -193,7 +193,8 @@ pub trait Resource: Send + Sync + 'static {
 
     /// True if finalizers without a domain are refused, but for the few known ones.
     fn has_strict_finalizers(&self) -> bool {
-        !["admissionregistration.k8s.io", "coordination.k8s.io", "node.k8s.io", "policy"].contains(&self.info().group)
+        !["admissionregistration.k8s.io", "apiregistration.k8s.io", "coordination.k8s.io", "node.k8s.io", "policy"]
+            .contains(&self.info().group)
     }
 
     /// The view of an object that the subresource `scale` shows.

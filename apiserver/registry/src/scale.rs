@@ -10,6 +10,9 @@ use serde_json::{json, Value};
 
 use crate::{selector_text, update::Owners, PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest};
 
+/// A patch sees this if a custom object has no replicas. With 0, a patch that omits them would scale to zero.
+const ABSENT_REPLICAS: i32 = i32::MIN;
+
 impl ResourceStore {
     /// The autoscaling/v1 Scale of an object with `spec.replicas`, `status.replicas` and a selector.
     pub async fn get_scale(&self, namespace: &str, name: &str) -> ApiResult<Value> {
@@ -34,7 +37,15 @@ impl ResourceStore {
             let mut seen = self.scale_of(current);
             let replicas = |api_version: &str| self.in_version(api_version).unwrap_or(&self.resource).replicas_path();
             meta::set(&mut seen, "managedFields", apply::scale_owners_by_version(current, &replicas));
+            let path = self.resource.replicas_path();
+            if path.iter().fold(current, |value, name| &value[name]).is_null() {
+                seen["spec"]["replicas"] = ABSENT_REPLICAS.into();
+            }
             let mut scale = (change.make)(Some(&seen))?;
+            if scale["spec"]["replicas"] == ABSENT_REPLICAS {
+                let path = path.join(".");
+                return Err(ApiStatus::bad_request(format!("the spec replicas field \".{path}\" cannot be empty")));
+            }
             if !change.apply {
                 apply::track_update(
                     &meta::gvk(&seen).into(),

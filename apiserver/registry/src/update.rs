@@ -216,6 +216,7 @@ impl Step<'_> {
                 format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
             return Err(ApiStatus::conflict(&store.group_resource, self.name, &why));
         }
+        self.check_version_syntax(&object)?;
         store.fill_defaults(&mut object)?;
         if self.owners == Owners::Tracked {
             store.track_new(self.request, &mut object).await;
@@ -225,6 +226,14 @@ impl Step<'_> {
         let object = store.prepare_new(self.request, object, self.hook)?;
         self.hook.validate(Operation::Create, Some(&object), None).await?;
         Ok(Verdict::Write { ttl_s: store.resource.ttl_s(&object), object })
+    }
+
+    fn check_version_syntax(&self, object: &Value) -> ApiResult<()> {
+        let (given, mut causes) = (meta::resource_version(object), Causes::new());
+        if !given.is_empty() && given.parse::<u64>().is_err() {
+            causes.invalid(&Path::from("metadata.resourceVersion"), given, "must be an unsigned integer");
+        }
+        self.store.invalid_if_any(object, causes)
     }
 
     /// The resourceVersion that the client based its change on must be the newest, if it names one.
@@ -241,12 +250,8 @@ impl Step<'_> {
             }
             let current = meta::resource_version(old).to_owned();
             meta::set_resource_version(new, &current);
-        } else if given.parse::<u64>().is_err() {
-            let mut causes = Causes::new();
-            let given = given.to_owned();
-            causes.invalid(&Path::from("metadata.resourceVersion"), given, "must be an unsigned integer");
-            return store.invalid_if_any(old, causes);
         } else if given != meta::resource_version(old) {
+            self.check_version_syntax(new)?;
             return Err(ApiStatus::conflict_modified(&store.group_resource, self.name));
         }
         Ok(())

@@ -175,7 +175,7 @@ impl TokenIssuer {
         let (kind, uid) =
             (reference["kind"].as_str().unwrap_or_default(), reference["uid"].as_str().unwrap_or_default());
         if !uid.is_empty() && uid != meta_text(bound, "uid") {
-            let resource = GroupResource { group: String::new(), resource: format!("{}s", kind.to_lowercase()) };
+            let resource = GroupResource { group: String::new(), resource: kind.into() };
             let text = format!(
                 "the UID in the bound object reference ({uid}) does not match the UID in record. The object might have been deleted and then recreated"
             );

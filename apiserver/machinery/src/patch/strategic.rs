@@ -126,7 +126,8 @@ impl Merger {
         }
         // The patch finds the object as Go holds it: without empty maps and lists, and with all structs.
         if let Some(field) = self.field(schema, key) {
-            if original.get(key).is_none_or(|value| zeros::is_unset(field, value)) {
+            let is_unset = |value: &Value| zeros::is_unset(field, value) || value.as_array().is_some_and(Vec::is_empty);
+            if original.get(key).is_none_or(is_unset) {
                 original.insert(key.to_owned(), zeros::always_written(field).unwrap_or_default());
             }
         }

@@ -70,6 +70,11 @@ const ALWAYS_SAID: &[(&str, &str)] = &[
 /// The order of the keys in the annotations, which clients compare as texts. Other keys follow these.
 const KEY_ORDER: &[&str] = &[
     "type",
+    "object",
+    "pods",
+    "resource",
+    "containerResource",
+    "external",
     "target",
     "kind",
     "name",

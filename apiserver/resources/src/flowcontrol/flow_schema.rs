@@ -49,6 +49,7 @@ pub static FLOW_SCHEMAS: Kind = Kind {
             default_if_zero(spec, "matchingPrecedence", PRECEDENCE_DEFAULT);
         }
     },
+    prepare_update: super::keep_metadata,
     check,
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         vec![

@@ -47,6 +47,7 @@ pub static PRIORITY_LEVEL_CONFIGURATIONS: Kind = Kind {
     has_status: true,
     revised: Some("spec"),
     default,
+    prepare_update: super::keep_metadata,
     check,
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let limited = at(object, "spec.limited");

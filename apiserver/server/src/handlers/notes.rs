@@ -5,7 +5,7 @@ use keelstone_access::admission::{Notes, AUDIT_VIOLATIONS};
 use keelstone_machinery::status::ApiResult;
 
 use super::Call;
-use crate::{body::Body, respond};
+use crate::{body::Body, context::Context, respond};
 
 impl Call<'_> {
     pub(super) fn notes(&self) -> MutexGuard<'_, Notes> {
@@ -27,18 +27,25 @@ impl Call<'_> {
             tracing::info!(%user, verb = %info.verb, %resource, %namespace, name = %info.name, "{violations}");
         }
         let deprecation = self.store.resource().deprecation().map(str::to_owned);
-        let warnings = [notes.warnings(), deprecation.as_slice()].concat();
-        let mut response = match answer {
-            // A warning may explain a refusal, as that of a misspelled field does.
-            Err(error) if !warnings.is_empty() => respond::status(&error, self.context.error_style()),
-            answer => answer?,
-        };
-        respond::add_warnings(&mut response, &warnings);
-        Ok(response)
+        with_warnings(self.context, answer, &[notes.warnings(), deprecation.as_slice()].concat())
     }
 
     pub(super) fn warn(&self, warnings: Vec<String>) {
         let mut notes = self.notes();
         warnings.into_iter().for_each(|warning| notes.warn(warning));
     }
+}
+
+/// A refusal gets them too, because a warning may explain it, as that of a misspelled field does.
+pub(super) fn with_warnings(
+    context: &Context,
+    answer: ApiResult<Response<Body>>,
+    warnings: &[String],
+) -> ApiResult<Response<Body>> {
+    let mut response = match answer {
+        Err(error) if !warnings.is_empty() => respond::status(&error, context.error_style()),
+        answer => answer?,
+    };
+    respond::add_warnings(&mut response, warnings);
+    Ok(response)
 }

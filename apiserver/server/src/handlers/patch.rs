@@ -14,7 +14,7 @@ use keelstone_registry::PatchRequest;
 use serde_json::Value;
 
 use super::{hook::Hook, Call};
-use crate::{body::Body, context::Context, options};
+use crate::{body::Body, options};
 
 /// The four kinds of patches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,17 +52,16 @@ impl Patch {
     ///
     /// # Errors
     /// 400, 413, 415; 422 where `force` or `fieldManager` do not fit.
-    pub(super) fn read(context: &Context, body: &[u8], schema: &Schema, manager: &str, now: String) -> ApiResult<Self> {
+    pub(super) fn read(call: &Call<'_>, body: &[u8], schema: &Schema, manager: &str) -> ApiResult<Self> {
+        // The resource decides which patches its subresources take.
+        let (context, is_custom) = (call.context, call.store.resource().schema().is_custom());
         let kind = match codec::media_type(context.header(header::CONTENT_TYPE)) {
             JSON_PATCH => PatchKind::Json,
             MERGE_PATCH => PatchKind::Merge,
-            STRATEGIC_PATCH => PatchKind::Strategic,
+            STRATEGIC_PATCH if !is_custom => PatchKind::Strategic,
             APPLY_PATCH => PatchKind::Apply,
-            _ => return Err(unknown_patch(schema)),
+            _ => return Err(unknown_patch(is_custom)),
         };
-        if kind == PatchKind::Strategic && schema.is_custom() {
-            return Err(unknown_patch(schema));
-        }
         let force = context.query.flag("force");
         let mut causes = Causes::new();
         if kind != PatchKind::Apply && context.query.find("force").is_some() {
@@ -94,7 +93,7 @@ impl Patch {
             manager: manager.to_owned(),
             force,
             subresource: context.info.subresource.clone(),
-            now,
+            now: call.now_rfc3339(),
             warnings: Mutex::default(),
         })
     }
@@ -170,14 +169,24 @@ impl Patch {
         *self.warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self, refusal: Option<&ApiStatus>) -> Vec<String> {
+        // Kubernetes looks for the duplicate keys of a configuration only after it has merged it.
+        let is_unmerged = |error: &ApiStatus| match error.code {
+            404 => !self.subresource.is_empty(),
+            // Only a conflict between managers has causes.
+            409 => error.details.as_ref().is_some_and(|details| !details.causes.is_empty()),
+            code => code == 400,
+        };
+        if self.is_apply() && refusal.is_some_and(is_unmerged) {
+            return Vec::new();
+        }
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 /// The forms of patches that the kind takes.
-fn unknown_patch(schema: &Schema) -> ApiStatus {
-    let accepted: &[&str] = if schema.is_custom() {
+fn unknown_patch(is_custom: bool) -> ApiStatus {
+    let accepted: &[&str] = if is_custom {
         &[JSON_PATCH, MERGE_PATCH, APPLY_PATCH]
     } else {
         &[JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH, APPLY_PATCH]
@@ -195,7 +204,7 @@ impl Call<'_> {
         let request = self.context.write_request()?;
         let body = self.read_body(body).await?;
         let schema = self.store.resource().schema();
-        let patch = Patch::read(self.context, &body, &schema, &request.manager, self.now_rfc3339())?;
+        let patch = Patch::read(self, &body, &schema, &request.manager)?;
         let (hook, namespace, name) = (Hook::new(self, request.dry_run), self.list_namespace(), self.name());
         let outcome = if patch.is_apply() {
             let configuration = patch.configuration();
@@ -209,16 +218,7 @@ impl Call<'_> {
             self.store.patch(&request, namespace, name, &PatchRequest { make: &make, apply: false }, &hook).await
         };
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
-        // Kubernetes looks for the duplicate keys of a configuration only after it has merged it.
-        let is_unmerged = |error: &ApiStatus| match error.code {
-            404 => !patch.subresource.is_empty(),
-            // Only a conflict between managers has causes.
-            409 => error.details.as_ref().is_some_and(|details| !details.causes.is_empty()),
-            code => code == 400,
-        };
-        if !patch.is_apply() || !outcome.as_ref().is_err_and(is_unmerged) {
-            self.warn(patch.warnings());
-        }
+        self.warn(patch.warnings(outcome.as_ref().err()));
         self.written(&outcome?)
     }
 }

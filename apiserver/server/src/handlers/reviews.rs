@@ -4,8 +4,9 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
     ResourceInfo,
 };
+use serde_json::Value;
 
-use super::decode;
+use super::{decode, notes};
 use crate::{
     body::{self, Body},
     context::Context,
@@ -33,8 +34,13 @@ pub(super) async fn answer(
     options::check(context)?;
     let body = body::read(body).await?;
     let (review, warnings) = decode::object(context, &body, &info.gvk().into())?;
+    let answer = decide(state, context, info.kind, review).await;
+    notes::with_warnings(context, answer.map(|answer| respond::object(StatusCode::CREATED, &answer, style)), &warnings)
+}
+
+async fn decide(state: &State, context: &Context, kind: &str, review: Value) -> ApiResult<Value> {
     let (authorizer, user) = (&state.authorizer, &context.user);
-    let answer = match info.kind {
+    Ok(match kind {
         "SelfSubjectAccessReview" => {
             authorizer.settle(|rights: &Rights<'_>| reviews::self_subject_access(rights, user, review.clone())).await?
         }
@@ -49,11 +55,8 @@ pub(super) async fn answer(
         "SelfSubjectReview" => reviews::self_subject(user, review),
         "TokenReview" => reviews::token(&state.authenticator, review, context.now_unix_s).await?,
         _ => {
-            let answer = |rights: &Rights<'_>| reviews::subject_access(rights, &asked.namespace, review.clone());
+            let answer = |rights: &Rights<'_>| reviews::subject_access(rights, &context.info.namespace, review.clone());
             authorizer.settle(answer).await?
         }
-    };
-    let mut response = respond::object(StatusCode::CREATED, &answer, style);
-    respond::add_warnings(&mut response, &warnings);
-    Ok(response)
+    })
 }

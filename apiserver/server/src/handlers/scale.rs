@@ -1,5 +1,9 @@
 use http::{Response, StatusCode};
-use keelstone_machinery::{gvk::GroupVersionKind, status::ApiResult};
+use keelstone_machinery::{
+    gvk::GroupVersionKind,
+    meta,
+    status::{ApiResult, ApiStatus},
+};
 use keelstone_registry::PatchRequest;
 use serde_json::Value;
 
@@ -18,21 +22,31 @@ impl Call<'_> {
         let request = self.context.write_request()?;
         let body = self.read_body(body).await?;
         let hook = Hook::new(self, request.dry_run);
-        if self.context.info.verb == "update" {
+        let (outcome, warnings) = if self.context.info.verb == "update" {
             let (scale, warnings) = decode::object(self.context, &body, &schema)?;
+            let scale = in_namespace(scale, namespace)?;
             let make = |_: Option<&Value>| Ok(scale.clone());
             let change = PatchRequest { make: &make, apply: false };
-            let scale = self.store.update_scale(&request, namespace, name, &change, &hook).await?;
-            let mut response = respond::object(StatusCode::OK, &scale, style);
-            respond::add_warnings(&mut response, &warnings);
-            return Ok(response);
-        }
-        let patch = Patch::read(self.context, &body, &schema, &request.manager, self.now_rfc3339())?;
-        let make = |current: Option<&Value>| patch.put_on(current);
-        let change = PatchRequest { make: &make, apply: patch.is_apply() };
-        let scale = self.store.update_scale(&request, namespace, name, &change, &hook).await?;
-        let mut response = respond::object(StatusCode::OK, &scale, style);
-        respond::add_warnings(&mut response, &patch.warnings());
-        Ok(response)
+            (self.store.update_scale(&request, namespace, name, &change, &hook).await, warnings)
+        } else {
+            let patch = Patch::read(self, &body, &schema, &request.manager)?;
+            let make = |current: Option<&Value>| in_namespace(patch.put_on(current)?, namespace);
+            let change = PatchRequest { make: &make, apply: patch.is_apply() };
+            let outcome = self.store.update_scale(&request, namespace, name, &change, &hook).await;
+            let warnings = patch.warnings(outcome.as_ref().err());
+            (outcome, warnings)
+        };
+        self.warn(warnings);
+        Ok(respond::object(StatusCode::OK, &outcome?, style))
     }
+}
+
+fn in_namespace(scale: Value, namespace: &str) -> ApiResult<Value> {
+    let given = meta::namespace(&scale);
+    if given.is_empty() || namespace.is_empty() || given == namespace {
+        return Ok(scale);
+    }
+    Err(ApiStatus::bad_request(format!(
+        "the namespace of the object ({given}) does not match the namespace on the URL ({namespace})"
+    )))
 }

@@ -24,6 +24,7 @@ impl Call<'_> {
         let (mut request, warnings) = decode::object(self.context, &body, &gvk.into())?;
         let hook = Hook::new(self, false);
         hook.mutate(Operation::Create, &mut request, None).await?;
+        self.warn(warnings);
         self.check_identity(&request)?;
         // Both reads share one confirmation by the quorum.
         let (account, bound) = tokio::join!(
@@ -49,9 +50,7 @@ impl Call<'_> {
             now_s: self.context.now_unix_s,
         };
         let answer = self.state.authenticator.issuer().answer(&request, &input)?;
-        let mut response = respond::object(StatusCode::CREATED, &answer, style);
-        respond::add_warnings(&mut response, &warnings);
-        Ok(response)
+        Ok(respond::object(StatusCode::CREATED, &answer, style))
     }
 
     async fn bound_object(&self, reference: &Value) -> ApiResult<Option<Value>> {
@@ -60,7 +59,11 @@ impl Call<'_> {
         }
         let kind = reference["kind"].as_str().unwrap_or_default();
         let name = reference["name"].as_str().unwrap_or_default();
+        let api_version = reference["apiVersion"].as_str().unwrap_or_default();
         let (plural, namespace) = match kind {
+            _ if api_version.split_once('/').is_some_and(|(group, rest)| !group.is_empty() && !rest.contains('/')) => {
+                return Err(ApiStatus::bad_request(format!("cannot bind token to object of {api_version}")));
+            }
             "Pod" => ("pods", self.namespace()),
             "Secret" => ("secrets", self.namespace()),
             "Node" => ("nodes", ""),
