@@ -78,6 +78,7 @@ fn visit_structs<V: FnMut(&'static TypeFacts, &mut Map<String, Value>)>(body: &m
             }
             (Shape::List(item), Value::Array(list)) => list.iter_mut().for_each(|below| walk(item, below, visit)),
             (Shape::Map(entry), Value::Object(map)) => map.values_mut().for_each(|below| walk(entry, below, visit)),
+            (Shape::OrBool(inner) | Shape::OrList(inner), value) => walk(inner, value, visit),
             _ => {}
         }
     }

@@ -9,6 +9,12 @@ metadata:
     - {apiVersion!: v1, kind!: ConfigMap, name!: *xy, uid!: u1, controller: &bool {any: [true, false]}}
     - {apiVersion!: apps/v1, kind!: Deployment, name!: x, uid!: u2, blockOwnerDeletion: *bool}
 
+scale:
+  apiVersion!: autoscaling/v1
+  kind!: Scale
+  metadata!: {namespace: "@namespace@", labels: {tier!: x}}
+  status: {replicas: 1}
+
 texts:
   cidr: [10.1.0.0/16, 10.2.0.0/16]
   ip: [192.0.2.1, 192.0.2.2]
@@ -183,7 +189,10 @@ parts:
   - &peers [{podSelector!: {matchLabels: {app: *xy}}}, {ipBlock!: {cidr!: 10.1.0.0/16, except: [10.1.1.0/24]}}]
   - &backend {service!: {name!: *xy, port!: {any: [{number!: 80}, {name!: http}]}}}
   - &target {apiVersion!: apps/v1, kind!: Deployment, name!: *xy}
-  - &token {audiences: [x, y], expirationSeconds: {any: [60, 600, 600]}, boundObjectRef: {apiVersion!: v1, kind!: {any: [Pod, Secret]}, name!: x}}
+  - &token
+    audiences: [x, y]
+    expirationSeconds: {any: [60, 600, 600]}
+    boundObjectRef: {apiVersion!: {any: [v1, v1, x/v1]}, kind!: {any: [Pod, Secret, Secret]}, name!: x, uid: u1}
   - &rules [{apiGroups!: [x], resources!: [x, y], verbs!: [get, list], resourceNames: [x]}]
   - &subjects [{kind!: User, name!: *xy}, {kind!: Group, name!: x}, {kind!: ServiceAccount, name!: x, namespace!: *xy}]
   - &device-selectors [{cel!: {expression!: {any: ['device.driver == "x"', "true"]}}}]
@@ -239,6 +248,8 @@ kinds:
   - kind: ServiceAccount
     plural: serviceaccounts
     annotations: {kubernetes.io/enforce-mountable-secrets: ["true", x]}
+    needs:
+      - [secrets, {apiVersion: v1, kind: Secret, metadata: {name: x, namespace: "@namespace@"}}]
     actions:
       token: {apiVersion!: authentication.k8s.io/v1, kind!: TokenRequest, spec!: *token}
     versions:
@@ -771,6 +782,155 @@ kinds:
     is_global: true
     versions:
       admissionregistration.k8s.io/v1: {spec!: *binding}
+  - kind: ClusterTrustBundle
+    plural: clustertrustbundles
+    is_global: true
+    versions:
+      certificates.k8s.io/v1:
+        spec!:
+          trustBundle!: &certificate |
+            -----BEGIN CERTIFICATE-----
+            MIIBLjCB4aADAgECAhQ8X4Y8WSAqOzPMJHaR8PSAmaGaijAFBgMrZXAwDDEKMAgG
+            A1UEAwwBeDAgFw0yNzAxMDExNDAxNDBaGA8yMTI2MTIwODE0MDE0MFowDDEKMAgG
+            A1UEAwwBeDAqMAUGAytlcAMhACeBroRBcbRSMj5bCHrJt51Xiq/cup4l7PSa+OWm
+            Simdo1MwUTAdBgNVHQ4EFgQUr0tv3P8AZDsMQY8CVX4l9g2NF2kwHwYDVR0jBBgw
+            FoAUr0tv3P8AZDsMQY8CVX4l9g2NF2kwDwYDVR0TAQH/BAUwAwEB/zAFBgMrZXAD
+            QQDVgZXZQo3IcIx2XNodd1cm/KZqnEgl74aKyBVF44rltPZUfvAmB0bqR9i5mNG+
+            1ngVTkyY32HMzWcUGk9RXjkA
+            -----END CERTIFICATE-----
+  - kind: PodCertificateRequest
+    plural: podcertificaterequests
+    subresources: [status]
+    selectors: {certificates.k8s.io/v1: spec.podName=x}
+    versions:
+      certificates.k8s.io/v1:
+        spec!:
+          signerName!: example.com/x
+          podName!: {any: [x, x, x, y]}
+          podUID!: u1
+          serviceAccountName!: x
+          serviceAccountUID!: u2
+          nodeName!: x
+          nodeUID!: u3
+          maxExpirationSeconds: 86400
+          stubPKCS10Request!: MIGLMD8CAQAwDDEKMAgGA1UEAwwBeDAqMAUGAytlcAMhAPPscGOGYpNyzvxJbnZKMAnI0niV+8wi1MozSoWTjdCzoAAwBQYDK2VwA0EA7Dbc/SewcWbNWpCw7zZei8kLAqONaS661uklWSDklf5TDKe+tI6+7HNqKR2zEo+ASCfb05ORXWnTsNxDMmFtBQ==
+          unverifiedUserAnnotations: {example.com/p: x}
+        status:
+          any:
+            - conditions: [{<<: *condition, type!: {any: [Denied, Failed, P]}}]
+            - {conditions: [{<<: *condition, type!: Issued}], certificateChain: *certificate, notBefore: *time, notAfter: *time}
+  - kind: StorageVersionMigration
+    plural: storageversionmigrations
+    is_global: true
+    subresources: [status]
+    versions:
+      storagemigration.k8s.io/v1:
+        spec!: {resource!: {group!: example.com, resource!: {any: [x, x, x, y]}}}
+        status:
+          resourceVersion: {any: ["1", "2"]}
+          conditions: [{<<: *condition, type!: Running}, {<<: *condition, type!: {any: [Succeeded, Failed]}}]
+  # Priority levels do not limit the administrator who runs the programs.
+  - kind: PriorityLevelConfiguration
+    plural: prioritylevelconfigurations
+    is_global: true
+    subresources: [status]
+    versions:
+      flowcontrol.apiserver.k8s.io/v1:
+        spec!:
+          type!: Limited
+          limited!:
+            nominalConcurrencyShares: *small
+            lendablePercent: *small
+            limitResponse!: {any: [{type!: Reject}, {type!: Queue, queuing!: {queues: 8, handSize: *some, queueLengthLimit: *some}}]}
+        status: {conditions: *conditions}
+  - kind: FlowSchema
+    plural: flowschemas
+    is_global: true
+    dry_name: x
+    versions:
+      flowcontrol.apiserver.k8s.io/v1:
+        spec!:
+          priorityLevelConfiguration!: {name!: x}
+          matchingPrecedence: {any: [0, 2]}
+          distinguisherMethod: {type!: {any: [ByUser, ByNamespace]}}
+          rules:
+            - subjects!: [{kind!: User, user!: {name!: x}}, {kind!: ServiceAccount, serviceAccount!: {namespace!: x, name!: "*"}}]
+              resourceRules!: [{verbs!: [get, list], apiGroups!: ["", apps], resources!: [pods], clusterScope: *bool, namespaces!: [x, y]}]
+            - {subjects!: [{kind!: Group, group!: {name!: x}}], nonResourceRules!: [{verbs!: ["*"], nonResourceURLs!: [/x, /y/*]}]}
+  - kind: APIService
+    plural: apiservices
+    is_global: true
+    dry_name: v1.dry.example.com
+    versions:
+      apiregistration.k8s.io/v1:
+        spec!:
+          group!: dry.example.com
+          version!: v1
+          groupPriorityMinimum!: *some
+          versionPriority!: *some
+          service: {namespace!: x, name!: x, port: 8443}
+          insecureSkipTLSVerify: *rarely
+  - kind: IPAddress
+    plural: ipaddresses
+    is_global: true
+    dry_name: 192.0.2.1
+    versions:
+      networking.k8s.io/v1: {spec!: {parentRef!: {group: example.com, resource!: x, namespace: x, name!: x}}}
+  - kind: ServiceCIDR
+    plural: servicecidrs
+    is_global: true
+    dry_name: x
+    versions:
+      networking.k8s.io/v1: {spec!: {cidrs!: [{any: [10.1.0.0/16, 10.1.0.1/16]}, "2001:db8::/112"]}, status: {conditions: *standard-conditions}}
+  - kind: CustomResourceDefinition
+    plural: customresourcedefinitions
+    is_global: true
+    weight: 3
+    dry_name: things.dry.example.com
+    versions:
+      apiextensions.k8s.io/v1:
+        spec!:
+          group!: dry.example.com
+          scope!: {any: [Namespaced, Cluster]}
+          names!: {plural!: things, kind!: Thing, shortNames: [x, y], categories: [all]}
+          conversion:
+            any:
+              - {strategy!: None}
+              - {strategy!: Webhook, webhook!: {conversionReviewVersions!: [v1], clientConfig!: {service!: {namespace!: x, name!: x, path: /x}}}}
+          versions!:
+            all:
+              - name!: v2
+                served!: *bool
+                storage!: false
+                deprecated: *bool
+                schema!: {openAPIV3Schema!: {type!: object, title!: second, minProperties: 1}}
+              - name!: v1
+                served!: true
+                storage!: true
+                subresources: {status: {}, scale: {specReplicasPath!: .spec.count, statusReplicasPath!: .status.count}}
+                additionalPrinterColumns: [{name!: x, type!: string, jsonPath!: .spec.text, priority: *small}]
+                selectableFields: [{jsonPath!: .spec.text}]
+                schema!:
+                  openAPIV3Schema!:
+                    type!: object
+                    properties!:
+                      metadata: {type!: object, properties: {name!: {type!: string, maxLength: 9}}}
+                      spec!:
+                        type!: object
+                        required: [text]
+                        x-kubernetes-validations: [{rule!: "self.text != 'z'", message: x, fieldPath: .text, reason: FieldValueForbidden}]
+                        properties!:
+                          text!: {type!: string, default: x, enum: {all: [x, y]}, pattern: "^.$", nullable: *bool}
+                          count: {type!: integer, format: int32, minimum: 0, default: 1, not: {enum!: [2]}}
+                          port: {x-kubernetes-int-or-string!: true, anyOf: {all: [{type!: integer}, {type!: string}]}}
+                          map: {type!: object, additionalProperties!: {type!: string}, x-kubernetes-map-type: atomic}
+                          raw: {type!: object, x-kubernetes-preserve-unknown-fields!: true, x-kubernetes-embedded-resource: *bool}
+                          list:
+                            type!: array
+                            maxItems: *some
+                            x-kubernetes-list-type!: map
+                            x-kubernetes-list-map-keys!: [key]
+                            items!: {type!: object, required!: [key], properties!: {key!: {type!: string}}}
 
 # The labels of the policy `Namespace`.
 security:

@@ -32,6 +32,7 @@ const SEEDS_PER_DEFINITION: u64 = 16;
 #[derive(Deserialize)]
 struct Catalog {
     metadata: Value,
+    scale: Value,
     kinds: Vec<Kind>,
     security: Value,
     /// For [`extras`]: the values of the strings whose names end so, and the fields that it leaves out.
@@ -49,6 +50,8 @@ struct Kind {
     /// Its objects have no namespace.
     is_global: bool,
     is_custom: bool,
+    /// Stored objects would change in the background, so programs only create one with this name, in dry runs.
+    dry_name: Option<String>,
     /// The template of each apiVersion.
     versions: BTreeMap<String, Value>,
     /// A field selector for lists and watches, by apiVersion.

@@ -21,6 +21,7 @@ use crate::program::Step;
 
 pub(super) const APPLY: &str = "apply-patch+yaml";
 const MERGE: &str = "merge-patch+json";
+const STRATEGIC: &str = "strategic-merge-patch+json";
 pub(super) const JSON_PATCH: &str = "json-patch+json";
 /// The API server has special rules for `kubectl`.
 const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
@@ -93,10 +94,13 @@ impl<'a> Steps<'a> {
     fn choose_target(&mut self) {
         self.api_version = self.kind.versions.keys().choose(&mut self.random).map_or("", String::as_str);
         let [usual, other] = self.kind.names();
-        self.name = if self.random.random_bool(0.9) { usual } else { other };
+        self.name = self.kind.dry_name.clone().unwrap_or(if self.random.random_bool(0.9) { usual } else { other });
     }
 
     fn next(&mut self) -> Vec<Step> {
+        if self.kind.dry_name.is_some() {
+            return vec![self.dry_create()];
+        }
         let choice = self.focus.request.make(&mut self.random);
         if let Some(kind) = self.kind.policies.choose(&mut self.random).filter(|_| self.random.random_bool(0.15)) {
             return policy::change(&mut self.random, kind);
@@ -221,6 +225,14 @@ impl<'a> Steps<'a> {
         std::iter::once(first).chain(second).chain(ready).collect()
     }
 
+    fn dry_create(&mut self) -> Step {
+        let mut body = self.body("", Extent::Whole);
+        // Kubernetes would return it.
+        odd::remove(&mut body, "/metadata/resourceVersion");
+        let (title, method, content_type) = self.pick(&[("create", "POST", "json"), ("apply", "PATCH", APPLY)]);
+        dry(self.write(title, method, "", content_type, body))
+    }
+
     /// What `kubectl apply` creates without `--server-side`.
     fn client_side_apply(&mut self) -> Step {
         let mut object = self.plain(Extent::Whole);
@@ -253,7 +265,7 @@ impl<'a> Steps<'a> {
         if self.random.random_bool(0.5) {
             odd::direct(&mut self.random, &mut body);
         }
-        self.write("strategic patch", "PATCH", subresource, "strategic-merge-patch+json", body)
+        self.write("strategic patch", "PATCH", subresource, STRATEGIC, body)
     }
 
     fn json_patch(&mut self) -> Step {
@@ -278,13 +290,22 @@ impl<'a> Steps<'a> {
     fn scale(&mut self) -> Step {
         // Always another number: otherwise kube-apiserver splits the entry of its owner, which is an intended difference.
         self.replicas += 1;
-        let (mut metadata, spec) = (json!({"name": self.name}), json!({"replicas": self.replicas}));
-        let (method, content_type) = self.pick(&[("PUT", "json"), ("PATCH", MERGE), ("PATCH", APPLY)]);
+        let mut body = sample(&mut self.random, &CATALOG.scale, Extent::Whole);
+        (body["metadata"]["name"], body["spec"]["replicas"]) = (self.name.as_str().into(), self.replicas.into());
+        let (method, content_type) =
+            self.pick(&[("PUT", "json"), ("PATCH", MERGE), ("PATCH", STRATEGIC), ("PATCH", APPLY)]);
         if method == "PUT" && self.random.random_bool(0.3) {
-            metadata[self.pick(&["uid", "resourceVersion"])] = "1".into();
+            body["metadata"][self.pick(&["uid", "resourceVersion"])] = "1".into();
         }
-        let body = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": spec});
-        Step { title: "scale".into(), ..self.write("", method, "scale", content_type, body) }
+        if self.random.random_bool(self.focus.odd_chance) {
+            odd::spoil(&mut self.random, &self.focus.oddity, &mut body, &Value::Null);
+        }
+        let step = Step { title: "scale".into(), ..self.write("", method, "scale", content_type, body) };
+        if step.body["spec"]["replicas"] == self.replicas {
+            step
+        } else {
+            dry(step)
+        }
     }
 
     /// A POST to a subresource.
@@ -346,4 +367,8 @@ impl<'a> Steps<'a> {
             _ => own,
         }
     }
+}
+
+fn dry(write: Step) -> Step {
+    Step { line: format!("{}&dryRun=All", write.line), ..write }
 }

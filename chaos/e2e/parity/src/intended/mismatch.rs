@@ -116,6 +116,11 @@ impl Mismatch<'_> {
         self.has_sent(TWICE) && self.differences.iter().all(|one| one.at.contains("/opaque/parameters"))
     }
 
+    pub(super) fn repeats_schema(&self) -> bool {
+        let repeats = |at: &String| at.contains(TWICE) && at.contains("/openAPIV3Schema");
+        pointers(&self.step.body).iter().any(repeats)
+    }
+
     pub(super) fn creates_by_status(&self) -> bool {
         let spec = &self.theirs["spec"];
         let has_address = meta::kind(self.theirs) == "Service" && !spec["clusterIP"].is_null();
@@ -196,7 +201,8 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn is_untracked(&self) -> bool {
-        let lacks_key = self.ours["metadata"]["managedFields"].to_string().contains("\"i:");
+        let owners = self.ours["metadata"]["managedFields"].to_string();
+        let lacks_key = owners.contains("\"i:") || owners.contains(":null}\"");
         (lacks_key || is_custom(self.theirs))
             && meta::managed_fields(self.theirs) == meta::managed_fields(self.before)
             && self.is_only_in(&[OWNERS])
@@ -226,6 +232,10 @@ impl Mismatch<'_> {
             && spec["selector"].is_null()
             && self.has_sent("selector")
             && self.theirs["details"]["causes"][0]["field"] == "spec.ipFamilyPolicy"
+    }
+
+    pub(super) fn checks_port_in_dry_run(&self) -> bool {
+        self.step.line.contains("dryRun") && text(&self.ours["message"]).contains("port is not in the valid range")
     }
 
     pub(super) fn lists_capacities(&self) -> bool {

@@ -42,6 +42,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "`orphanDependents: false` means background deletion also for a namespace."),
     (|m| m.owns_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
+    (|m| m.repeats_schema(),
+        "If a key occurs twice in a CRD, the schemas in its two values are merged, and it is always reported."),
     (|m| m.creates_by_status(), "A write to the `status` of an object that does not exist gets a 404."),
     (|m| m.cannot_order(), ORDER),
     (|m| m.refuses_other_zeros(),
@@ -67,6 +69,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "An update that only writes an empty value differently, also within an atomic field, does not take over that field."),
     (|m| m.gives_headless_a_selector(),
         "A headless Service can get a selector without also getting a new `ipFamilyPolicy`."),
+    (|m| m.checks_port_in_dry_run(), "A dry run also refuses a node port that is out of range."),
     (|m| m.lists_capacities(), "A table of CSIStorageCapacities shows their classes and capacities."),
     (|m| m.is_malformed_conflict(), "An apply that is malformed and also conflicts gets a 400, not a 409."),
 ];

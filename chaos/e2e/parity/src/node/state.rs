@@ -13,7 +13,7 @@ use super::program::{items, items_mut, CONTAINERS};
 use crate::{generate::remove, plain::pattern_of};
 
 const VOLUMES: &str = "A pod that waits for a volume already has its IP address, and its containers' status says why.";
-const REASON: &str = "A failed pod's conditions `Ready`, `ContainersReady` and `AllContainersRestarting` always have the reason `PodFailed`.";
+const REASON: &str = "A failed pod's conditions `Ready`, `ContainersReady` and `AllContainersRestarting` are false with reason `PodFailed`.";
 const NO_LIMIT: &str =
     "A pod without a memory limit does not report 8 EiB in `status.resources`, as with a kubelet on cgroup v1.";
 const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated amounts in `status.resources`.";
@@ -161,11 +161,10 @@ impl State {
     /// [`REASON`]: a kubelet can fail a pod after it has made the conditions, for the earlier phase.
     fn fail_conditions(&mut self) {
         let is_early = |condition: &&mut Value| {
-            condition["reason"] == "ContainersNotReady"
-                || condition["type"] == "AllContainersRestarting" && condition["reason"].is_null()
+            condition["reason"] == "ContainersNotReady" || condition["type"] == "AllContainersRestarting"
         };
         for condition in items_mut(self.pod["status"].get_mut("conditions")).filter(is_early) {
-            condition["reason"] = "PodFailed".into();
+            (condition["status"], condition["reason"]) = ("False".into(), "PodFailed".into());
             remove(condition, "/message");
         }
     }
