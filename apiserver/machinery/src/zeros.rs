@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::codec::protobuf::zero;
+use crate::codec::{protobuf::zero, whole_floats_to_integers};
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
 use crate::schema::Schema;
 
@@ -77,6 +77,9 @@ fn write_as_go(facts: &Facts, shape: &Shape, value: &mut Value) {
             list.iter_mut().for_each(|item| write_as_go(facts, inner, item));
         }
         (Shape::Map(inner), Value::Object(map)) => map.values_mut().for_each(|item| write_as_go(facts, inner, item)),
+        (Shape::OrBool(inner) | Shape::OrList(inner), value) => write_as_go(facts, inner, value),
+        // Earlier releases stored the limits of a CRD as they were sent.
+        (Shape::Float64, number) => whole_floats_to_integers(number),
         _ => {}
     }
 }

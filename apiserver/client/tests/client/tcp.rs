@@ -341,7 +341,10 @@ async fn only_a_write_that_was_turned_down_is_sent_again() {
 
 #[tokio::test]
 async fn all_requests_that_wait_for_one_connection_learn_why_it_failed() {
-    let closed = Env::os().net().bind("127.0.0.1:0").await.unwrap().address();
+    // It reserves the port without listening.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let closed = socket.local_addr().unwrap().to_string();
     let transport = TcpTransport::new(&Env::os(), TcpOptions::new(vec![closed])).unwrap();
     for sent in futures::future::join_all((0..3).map(|_| transport.send(write().body(Bytes::new()).unwrap()))).await {
         let error = sent.map(drop).unwrap_err().to_string();

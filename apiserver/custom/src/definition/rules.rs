@@ -71,12 +71,14 @@ pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
     }
     found.extend(structural);
     check_part(schema, Position { is_root: true, ..Position::default() }, at, &mut found);
-    // Kubernetes reports this keyword at the root.
-    if found.list().iter().any(|cause| cause.field.ends_with(".$schema")) {
-        found.invalid(at, "", "has an unsupported keyword");
-    }
-    if found.is_empty() {
+    // Earlier releases stored `$schema`. Such a definition can still be updated, so its rules need the check too.
+    let dialects = found.list().iter().filter(|cause| cause.field.ends_with(".$schema")).count();
+    if found.len() == dialects {
         Rules::validate(schema, at, &mut found);
+    }
+    if dialects > 0 {
+        // Kubernetes reports it here.
+        found.invalid(at, "", "has the unsupported keyword $schema");
     }
     causes.extend(found);
 }

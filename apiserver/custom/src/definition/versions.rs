@@ -61,8 +61,11 @@ pub fn check(spec: &Value, at: &Path, causes: &mut Causes) {
     let schemas = parts(spec, "schema", "validation", at);
     for (index, (at, schema)) in schemas.iter().enumerate() {
         if schema["openAPIV3Schema"].is_object() {
-            let mut users = items(spec, "versions").enumerate().filter(|(own, _)| schemas.len() == 1 || *own == index);
-            let has_status = users.any(|(_, version)| version["subresources"]["status"].is_object());
+            let serves_status = |version: &Value| version["subresources"]["status"].is_object();
+            let has_status = match schemas.len() {
+                1 => items(spec, "versions").any(serves_status),
+                _ => serves_status(&spec["versions"][index]),
+            };
             rules::check(&schema["openAPIV3Schema"], has_status, &at.child("openAPIV3Schema"), causes);
         }
     }

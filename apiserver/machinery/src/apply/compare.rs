@@ -84,3 +84,20 @@ fn between_items<'v>(node: Node, old: &[&'v Value], new: &[&'v Value]) -> Compar
     out.removed.member |= old.len() > 1 && new.len() <= 1;
     out
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::gvk::GroupVersionKind;
+
+    #[test]
+    fn the_spelling_of_a_stored_schema_is_no_change() {
+        let kind = GroupVersionKind::new("apiextensions.k8s.io", "v1", "CustomResourceDefinition").into();
+        let with = |items| json!({"spec": {"versions": [{"schema": {"openAPIV3Schema": {"items": items}}}]}});
+        let stored = with(json!({"minimum": 1.0, "nullable": false}));
+        assert_eq!(compare_stored(&kind, &stored, &with(json!({"minimum": 1}))), Comparison::default());
+        assert_ne!(compare_stored(&kind, &stored, &with(json!({"minimum": 2}))), Comparison::default());
+    }
+}

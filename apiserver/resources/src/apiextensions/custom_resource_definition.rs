@@ -116,6 +116,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_stored_dialect_is_kept_and_hides_no_invalid_rule() {
+        let with = |rule: &str| {
+            let schema = json!({"type": "object", "$schema": "x", "x-kubernetes-validations": [{"rule": rule}]});
+            json!({"spec": {"versions": [{"name": "v1", "storage": true, "schema": {"openAPIV3Schema": schema}}]}})
+        };
+        for (rule, is_accepted) in [("1 < 2", true), ("(", false)] {
+            let mut causes = Causes::new();
+            newly_wrong(&CustomResourceDefinitions, &with(rule), &with("true"), &mut causes);
+            assert_eq!(causes.is_empty(), is_accepted, "{rule}: {:?}", causes.list());
+        }
+    }
+
+    #[test]
     fn a_deletion_waits_for_the_objects() {
         let mut object =
             json!({"metadata": {"name": "a", "deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["mine"]}});
