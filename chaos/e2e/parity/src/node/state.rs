@@ -350,11 +350,17 @@ mod tests {
 
     #[test]
     fn only_the_kubelet_may_give_a_failed_pod_an_early_reason() {
-        let [early, late] = ["ContainersNotReady", "PodFailed"].map(|reason| {
-            state(json!({"status": {"phase": "Failed", "conditions": [{"type": "Ready", "reason": reason}]}}))
-        });
-        assert_eq!(late.to_value(), early.completed_by(&late).to_value());
-        assert_ne!(early.to_value(), late.completed_by(&early).to_value());
+        for (kind, status, reason) in [
+            ("Ready", "False", "ContainersNotReady"),
+            ("AllContainersRestarting", "True", "RestartAllContainersStarted"),
+        ] {
+            let [early, late] = [(status, reason), ("False", "PodFailed")].map(|(status, reason)| {
+                let condition = json!({"type": kind, "status": status, "reason": reason});
+                state(json!({"status": {"phase": "Failed", "conditions": [condition]}}))
+            });
+            assert_eq!(late.to_value(), early.completed_by(&late).to_value());
+            assert_ne!(early.to_value(), late.completed_by(&early).to_value());
+        }
     }
 
     #[test]
