@@ -147,7 +147,8 @@ mod tests {
     #[test]
     fn only_options_that_can_narrow_a_part_are_refused() {
         let makefile = include_str!("../../../../Makefile");
-        for option in ["CASES", "DIFFERENTIAL_PROGRAMS", "FOCUS", "OLD", "PROGRAM", "QUICK", "SEEDS", "SEEDS_MODEL"] {
+        for option in ["CASES", "DIFFERENTIAL_PROGRAMS", "FOCUS", "OLD", "PROGRAM", "QUICK", "SEEDS", "SEEDS_LIFECYCLE"]
+        {
             assert_eq!(narrowing_option(makefile, |name| name == option), Some(option));
         }
         for other in ["CARGO_TARGET_DIR", "COMPLETE", "DIR", "PARTS", "PATH", "PROCS", "SHELL"] {
