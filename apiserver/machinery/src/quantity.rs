@@ -95,6 +95,12 @@ impl Quantity {
         self.scaled_up(NANO)
     }
 
+    /// The next whole number of units, in the same format.
+    #[must_use]
+    pub fn rounded_up(self) -> Self {
+        Self { nano: i128::from(self.units()) * NANO, ..self }
+    }
+
     /// About as many units.
     pub fn as_f64(&self) -> f64 {
         self.nano as f64 / NANO as f64

@@ -34,6 +34,12 @@ pub const COUNTED: [(&str, &str, &str); 18] = [
 ];
 const COMPUTE: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
+/// True if a write to this subresource, or to the object itself if it is empty, can increase what the object uses.
+pub fn can_grow(group: &str, resource: &str, subresource: &str) -> bool {
+    // A claim's status has its allocated size.
+    matches!(subresource, "" | "resize") || (group, resource) == ("", "persistentvolumeclaims")
+}
+
 /// The amounts that an object uses, by the names that quotas have for them.
 pub fn usage(group: &str, resource: &str, object: &Value) -> Amounts {
     let mut used = Amounts::new();
@@ -139,7 +145,7 @@ fn of_claim(claim: &Value) -> Amounts {
 
 /// A volume stays as large as it has grown, also if the claim then asks for less.
 fn storage(claim: &Value) -> Option<Quantity> {
-    let size = |amounts: &Value| Quantity::from_value(&amounts["storage"]).ok();
+    let size = |amounts: &Value| Quantity::from_value(&amounts["storage"]).ok().map(Quantity::rounded_up);
     size(&claim["spec"]["resources"]["requests"]).max(size(&claim["status"]["allocatedResources"]))
 }
 

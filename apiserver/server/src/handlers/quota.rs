@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use keelstone_access::{
     admission::{Operation, Request},
-    quota::{charge, counts, growth_in, Amounts},
+    quota::{can_grow, charge, counts, growth_in, Amounts},
 };
 use keelstone_machinery::{
     apply, meta,
@@ -27,8 +27,7 @@ impl Call<'_> {
         dry_run: bool,
     ) -> ApiResult<()> {
         let (group, resource) = (request.group.as_str(), request.resource.as_str());
-        let counted = matches!(request.subresource.as_str(), "" | "resize")
-            || (group, resource) == ("", "persistentvolumeclaims");
+        let counted = can_grow(group, resource, &request.subresource);
         if !counted || request.namespace.is_empty() || request.operation == Operation::Delete {
             return Ok(());
         }

@@ -2,7 +2,7 @@ use http::{Response, StatusCode};
 use keelstone_access::authn::{TokenIssuer, TokenRequestInput};
 use keelstone_machinery::{
     field::{Causes, Path},
-    gvk::{GroupKind, GroupResource, GroupVersionKind},
+    gvk::{parse_api_version, GroupKind, GroupResource, GroupVersionKind},
     meta, raw,
     status::{ApiResult, ApiStatus},
 };
@@ -60,8 +60,10 @@ impl Call<'_> {
         let kind = reference["kind"].as_str().unwrap_or_default();
         let name = reference["name"].as_str().unwrap_or_default();
         let api_version = reference["apiVersion"].as_str().unwrap_or_default();
+        let (group, version) = parse_api_version(api_version);
         let (plural, namespace) = match kind {
-            _ if api_version.split_once('/').is_some_and(|(group, rest)| !group.is_empty() && !rest.contains('/')) => {
+            // Kubernetes takes a malformed apiVersion for the core group.
+            _ if !group.is_empty() && !version.contains('/') => {
                 return Err(ApiStatus::bad_request(format!("cannot bind token to object of {api_version}")));
             }
             "Pod" => ("pods", self.namespace()),
