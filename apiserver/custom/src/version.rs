@@ -24,6 +24,7 @@ const BLOCKING: [&str; 5] =
 /// One version of a custom kind, with all that requests for it need.
 pub struct Version {
     pub info: &'static ResourceInfo,
+    pub is_served: bool,
     pub columns: Columns,
     pub scale: Option<Scale>,
     /// The fields that selectors may ask for beside name and namespace.
@@ -48,6 +49,7 @@ impl Version {
         let selectable = version["selectableFields"].as_array().into_iter().flatten();
         let selectable: Vec<&str> = selectable.filter_map(|field| field["jsonPath"].as_str()).collect();
         Self {
+            is_served: version["served"] == true,
             columns: Columns::read(version),
             scale: Scale::read(&version["subresources"]),
             fields: kept::texts(selectable.iter().map(|path| path.trim_start_matches('.'))),

@@ -8,7 +8,7 @@ use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
 use crate::schema::Schema;
 
 /// True for a value that Go leaves out of this field.
-pub(crate) fn is_unset(field: &FieldFacts, value: &Value) -> bool {
+pub fn is_unset(field: &FieldFacts, value: &Value) -> bool {
     let is_zero = match (&field.shape, value) {
         (Shape::Bool, Value::Bool(set)) => !set,
         (Shape::String | Shape::Bytes, Value::String(text)) => text.is_empty(),

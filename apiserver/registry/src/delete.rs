@@ -139,11 +139,11 @@ impl Update for Step<'_> {
 
 impl Step<'_> {
     fn check_preconditions(&self, object: &Value) -> ApiResult<()> {
-        // Here, and only here, the stored kind stands for the resource, except for a namespace.
+        // Here, and only here, the stored kind stands for the resource, except for namespaces and definitions.
         let (info, stored) = (self.store.info(), self.store.resource.conversion());
         let group = stored.map_or_else(|| info.group.to_owned(), |stored| stored.resource.group);
-        let is_namespace = group.is_empty() && info.kind == "Namespace";
-        let kind = GroupResource { group, resource: if is_namespace { info.plural } else { info.kind }.to_owned() };
+        let names_plural = matches!((&*group, info.kind), ("", "Namespace") | ("apiextensions.k8s.io", _));
+        let kind = GroupResource { group, resource: if names_plural { info.plural } else { info.kind }.to_owned() };
         let conflict = |text: String| Err(ApiStatus::conflict(&kind, self.name, &text));
         if let Some(wanted) = &self.options.precondition_uid {
             let actual = meta::uid(object);

@@ -5,13 +5,10 @@ use std::{
 };
 
 use keelstone_env::Env;
-use keelstone_machinery::{
-    gvk::{GroupResource, GroupVersionResource},
-    meta,
-};
+use keelstone_machinery::gvk::{GroupResource, GroupVersionResource};
 use keelstone_storage::{CachedStorage, Cacher, Convert, ConvertedStorage, PastState, Storage, StorageConfig};
 
-use crate::{constants::READY_POLL, Resource, ResourceStore, SharedResource};
+use crate::{constants::READY_POLL, versions::CustomVersions, Resource, ResourceStore, SharedResource};
 
 /// All resources that are served, by group, version and plural.
 pub struct Registry {
@@ -27,7 +24,7 @@ pub struct Registry {
 pub struct CustomKind {
     /// The version in which objects are stored, served or not.
     pub stored: Arc<dyn Resource>,
-    /// The versions that are served.
+    /// The versions. Those without [`Resource::is_served`] only explain stored objects and their managers.
     pub served: Vec<Arc<dyn Resource>>,
     pub convert: Arc<dyn Convert>,
     /// Objects that were stored in another version differ in more than the version's name, so that each has to be converted.
@@ -119,34 +116,24 @@ impl Registry {
     }
 
     fn serve_from(&self, kind: CustomKind, cached: Cached) {
-        let stored = SharedResource::from(kind.stored);
-        let (resource, stored_version) = (stored.info().group_resource(), stored.info().gvk().api_version());
-        let mut config_of_stored = config(&stored).with_storage_version(&stored_version);
-        if !kind.differs {
-            // Objects that were stored in another version have its name only.
-            let (gvk, restored) = (stored.info().gvk(), stored.clone());
-            config_of_stored = config_of_stored.with_decorate(move |object| {
-                meta::set_gvk(object, &gvk);
-                restored.restore(object);
-            });
-        }
-        let storage = self.storage(config_of_stored.optional(), cached);
-        let versions: Vec<GroupVersionResource> = kind.served.iter().map(|served| served.info().gvr()).collect();
-        let siblings: Vec<_> = kind.served.iter().cloned().map(SharedResource::from).chain([stored]).collect();
-        for served in kind.served {
-            let served = SharedResource::from(served);
-            let version = served.info().gvk().api_version();
-            let storage: Arc<dyn Storage> = if version == stored_version && !kind.differs {
-                storage.clone()
-            } else {
-                let (stored, config, convert) = (storage.clone(), config(&served), kind.convert.clone());
-                Arc::new(ConvertedStorage::new(stored, &stored_version, &version, config, convert))
-            };
-            let store = ResourceStore::new(self.env.clone(), served, storage);
-            self.insert(store.with_versions(kind.convert.clone()).with_siblings(siblings.clone()));
+        let (convert, versions) = (kind.convert.clone(), Arc::new(CustomVersions::new(kind)));
+        let (stored, restoring) = (versions.stored.info(), versions.clone());
+        let (resource, stored_version) = (stored.group_resource(), stored.gvk().api_version());
+        let config_of_stored = config(&versions.stored).with_decorate(move |object| restoring.restore(object));
+        let storage = self.storage(config_of_stored.with_storage_version(&stored_version).optional(), cached);
+        let mut served = Vec::new();
+        for (api_version, version) in versions.all.iter().filter(|(_, version)| version.is_served()) {
+            let mut storage = storage.clone();
+            if versions.needs_conversion() {
+                let config = config(version).with_decorate(|_| {});
+                storage =
+                    Arc::new(ConvertedStorage::new(storage, &stored_version, api_version, config, versions.clone()));
+            }
+            let store = ResourceStore::new(self.env.clone(), version.clone(), storage).with_versions(convert.clone());
+            served.push(self.insert(store.with_siblings(versions.all.values().cloned().collect())).info().gvr());
         }
         let mut stores = self.stores.write().unwrap_or_else(PoisonError::into_inner);
-        stores.retain(|gvr, _| !is_version_of(gvr, &resource) || versions.contains(gvr));
+        stores.retain(|gvr, _| !is_version_of(gvr, &resource) || served.contains(gvr));
     }
 
     /// A kind of which no version is served, for work on its objects until `remove_all`.

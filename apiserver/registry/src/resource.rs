@@ -57,6 +57,11 @@ pub trait Resource: Send + Sync + 'static {
         None
     }
 
+    /// False for a version of a custom kind that clients cannot use.
+    fn is_served(&self) -> bool {
+        true
+    }
+
     /// Why there can be no new objects at the moment.
     fn refuses_new(&self) -> Option<&str> {
         None
@@ -237,10 +242,15 @@ pub trait Resource: Send + Sync + 'static {
 
 /// Adds the errors that the rules for new objects find in `new` but not in `old`.
 pub fn newly_wrong(resource: &(impl Resource + ?Sized), new: &Value, old: &Value, causes: &mut Causes) {
+    newly_found(|object, causes| resource.validate(object, causes), new, old, causes);
+}
+
+/// Adds the errors that `check` finds in `new` but not in `old`.
+pub fn newly_found(check: impl Fn(&Value, &mut Causes), new: &Value, old: &Value, causes: &mut Causes) {
     let (mut found, mut known) = (Causes::new(), Causes::new());
-    resource.validate(new, &mut found);
+    check(new, &mut found);
     if !found.is_empty() {
-        resource.validate(old, &mut known);
+        check(old, &mut known);
     }
     // An error that the list leaves out may be a new one.
     if !found.is_complete() {
@@ -273,6 +283,12 @@ pub struct Scale {
 pub enum SharedResource {
     BuiltIn(&'static dyn Resource),
     Custom(Arc<dyn Resource>),
+}
+
+impl SharedResource {
+    pub fn is_custom(&self) -> bool {
+        matches!(self, Self::Custom(_))
+    }
 }
 
 impl Deref for SharedResource {

@@ -42,6 +42,7 @@ impl ResourceStore {
                 seen["spec"]["replicas"] = ABSENT_REPLICAS.into();
             }
             let mut scale = (change.make)(Some(&seen))?;
+            self.check_namespace(namespace, &scale)?;
             if scale["spec"]["replicas"] == ABSENT_REPLICAS {
                 let path = path.join(".");
                 return Err(ApiStatus::bad_request(format!("the spec replicas field \".{path}\" cannot be empty")));
@@ -73,7 +74,7 @@ impl ResourceStore {
     /// The object with what a Scale says.
     ///
     /// # Errors
-    /// 400 for a Scale with another name; 409 for one with another UID; 422 for a negative number.
+    /// 400 for a Scale with another name; 409 for one with another UID; 422 for a number that is not valid.
     pub fn with_scale(&self, name: &str, current: &Value, scale: &Value) -> ApiResult<Value> {
         let given = meta::name(scale);
         if !given.is_empty() && given != name {
@@ -92,7 +93,8 @@ impl ResourceStore {
         let mut causes = Causes::new();
         let at = Path::from("spec.replicas");
         match replicas {
-            Some(replicas) if (0..=i64::from(i32::MAX)).contains(&replicas) => {
+            // A custom object's own validation refuses the number, and names the object's field.
+            Some(replicas) if (0..=i64::from(i32::MAX)).contains(&replicas) || self.resource.is_custom() => {
                 let mut object = current.clone();
                 self.resource.set_replicas(&mut object, replicas);
                 if !meta::resource_version(scale).is_empty() {

@@ -155,6 +155,20 @@ impl ResourceStore {
         meta::now_rfc3339(self.env.wall_now())
     }
 
+    /// Checks that the object has the namespace of the URL, or none.
+    ///
+    /// # Errors
+    /// 400 for another namespace.
+    pub fn check_namespace(&self, namespace: &str, object: &Value) -> ApiResult<()> {
+        // Charts write a namespace on everything.
+        if !self.info().namespaced || ["", namespace].contains(&meta::namespace(object)) {
+            return Ok(());
+        }
+        Err(ApiStatus::bad_request(
+            "the namespace of the provided object does not match the namespace sent on the request",
+        ))
+    }
+
     /// Checks that the object has the kind, namespace and name of the URL, or leaves them out.
     pub(crate) fn check_identity(&self, namespace: &str, name: Option<&str>, object: &mut Value) -> ApiResult<()> {
         let info = self.info();
@@ -164,17 +178,8 @@ impl ResourceStore {
         let gvk = info.gvk();
         codec::default_gvk(object, &gvk)?;
         codec::check_gvk(object, &gvk)?;
-        match meta::namespace(object) {
-            // Charts write a namespace on everything.
-            _ if !info.namespaced => meta::set_namespace(object, ""),
-            "" => meta::set_namespace(object, namespace),
-            given if given != namespace => {
-                return Err(ApiStatus::bad_request(
-                    "the namespace of the provided object does not match the namespace sent on the request",
-                ));
-            }
-            _ => {}
-        }
+        self.check_namespace(namespace, object)?;
+        meta::set_namespace(object, if info.namespaced { namespace } else { "" });
         if let Some(name) = name {
             match meta::name(object) {
                 "" => meta::set_name(object, name),

@@ -44,7 +44,9 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
 pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut Value, old: &Value) {
     keep_system_fields(new, old);
     if apply::keeps_metadata(&resource.schema(), &context.subresource) {
-        for key in ["labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"] {
+        // Validation refuses it for an APIService.
+        let deletion = (resource.info().group != "apiregistration.k8s.io").then_some("deletionTimestamp");
+        for key in ["labels", "annotations", "finalizers", "ownerReferences"].into_iter().chain(deletion) {
             meta::set(new, key, old["metadata"][key].clone());
         }
     }

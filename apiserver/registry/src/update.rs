@@ -278,7 +278,8 @@ impl Step<'_> {
         }
         self.hook.validate(Operation::Update, Some(&new), Some(old)).await?;
         if is_idle(&store.resource.schema(), &new, old) {
-            if !current.is_stale() || LifecycleBug::IdleMigration.is_planted() {
+            // Reading may have pruned, defaulted or converted a custom object, so the storage has to compare it.
+            if !(current.is_stale() || store.resource.is_custom()) || LifecycleBug::IdleMigration.is_planted() {
                 return Ok(Verdict::Keep);
             }
             // Only the stored form is to change: this is how a migration moves an object to a new key or version.

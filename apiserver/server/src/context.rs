@@ -81,10 +81,7 @@ impl Context {
 
     /// How errors are written, whatever the Accept header says.
     pub fn error_style(&self) -> Style {
-        let encoding = match self.negotiate(true) {
-            Ok((Style { encoding: Encoding::Yaml, .. }, _)) => Encoding::Yaml,
-            _ => Encoding::Json,
-        };
+        let encoding = self.negotiate(true).map_or(Encoding::Json, |(style, _)| style.encoding);
         Style { encoding, pretty: self.pretty() }
     }
 

@@ -71,12 +71,10 @@ pub fn encoded(code: StatusCode, json: &Bytes, style: Style) -> Response<Body> {
     }
 }
 
-/// The response for an error: a Status in JSON or YAML. Only 429 bears `Retry-After`: client-go silently
+/// The response for an error: a Status. Only 429 bears `Retry-After`: client-go silently
 /// retries a 5xx response that bears one, and its user would wait for minutes to hear that the quorum is
 /// lost.
 pub fn status(error: &ApiStatus, style: Style) -> Response<Body> {
-    let style =
-        Style { encoding: if style.encoding == Encoding::Yaml { Encoding::Yaml } else { Encoding::Json }, ..style };
     let code = StatusCode::from_u16(error.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = object(code, &error.to_value(), style);
     if let Some(seconds) = error.retry_after_s().filter(|_| code == StatusCode::TOO_MANY_REQUESTS) {

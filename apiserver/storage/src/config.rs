@@ -139,12 +139,30 @@ impl StorageConfig {
 
     /// Fills the defaults and stamps the revision on an object that was just written.
     pub(crate) fn stored(&self, key: &str, revision: i64, mut value: Value) -> StoredObject {
+        let digest = if self.storage_version.is_some() { envelope::digest(&value) } else { 0 };
         if let Some(decorate) = &self.decorate {
             decorate(&mut value);
         }
         let field = |name: &str| self.field.as_ref().and_then(|field| field(&value, name)).unwrap_or_default();
         let selectable = Selectable::new(&value, self.fields, field);
-        StoredObject::with_selectable(key, revision, value, selectable)
+        StoredObject::with_selectable(key, revision, value, selectable).with_digest(digest)
+    }
+
+    /// Whether writing `new` would leave the store as it is.
+    pub(crate) fn is_stored_as(&self, old: &StoredObject, new: &Value) -> bool {
+        if old.is_stale() {
+            return false;
+        }
+        let Some(decorate) = self.decorate.as_ref().filter(|_| self.storage_version.is_some()) else {
+            return envelope::same_content(old.value(), new);
+        };
+        // A schema can change, and any update then stores its defaults and drops what it prunes. The content is compared
+        // too, so that equal digests of different objects lose no write.
+        envelope::digest(new) == old.digest() && {
+            let mut read = new.clone();
+            decorate(&mut read);
+            envelope::same_content(old.value(), &read)
+        }
     }
 
     /// Reads one event of the store. `None` for the deletion of a key whose last state is not known any more, and for a

@@ -52,10 +52,11 @@ impl ConvertedStorage {
         Self { stored, stored_version: stored_version.to_owned(), version: version.to_owned(), config, convert }
     }
 
-    /// The objects in this version. Objects that are stored in it already keep their encoded forms.
+    /// The objects in this version. In the storage version, those that need no conversion keep their encoded forms.
     async fn shown(&self, mut objects: Vec<StoredObject>) -> ApiResult<Vec<StoredObject>> {
-        let others: Vec<usize> =
-            (0..objects.len()).filter(|at| meta::api_version(&objects[*at].tree()) != self.version).collect();
+        // The selectable fields of a stored object are those of the storage version.
+        let is_shown = |object: &StoredObject| self.version == self.stored_version && object.is_in(&self.version);
+        let others: Vec<usize> = (0..objects.len()).filter(|at| !is_shown(&objects[*at])).collect();
         for some in others.chunks(CONVERTED_AT_ONCE_OBJECTS_MAX) {
             let values = some.iter().map(|at| objects[*at].clone().into_value()).collect();
             let converted = self.convert.convert(values, &self.version).await?;

@@ -3,6 +3,8 @@
 //!
 //! The version is of the envelope, not of the API: an object says its own apiVersion and kind.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+
 use bytes::Bytes;
 use keelstone_env::{Cost, Random};
 use keelstone_machinery::{constants::BODY_DEPTH_MAX, meta, readable};
@@ -178,6 +180,18 @@ pub fn same_content(a: &Value, b: &Value) -> bool {
             (Some(a), Some(b)) if key == "metadata" => same_but_for_version(a, b),
             _ => b.get(key) == Some(value),
         })
+}
+
+/// A hash of an object without its resourceVersion. It is only compared within one process.
+pub fn digest(object: &Value) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    for (key, value) in object.as_object().into_iter().flatten() {
+        match value.as_object().filter(|_| key == "metadata") {
+            Some(map) => map.iter().filter(|(key, _)| *key != "resourceVersion").for_each(|one| one.hash(&mut hasher)),
+            None => (key, value).hash(&mut hasher),
+        }
+    }
+    hasher.finish() as u32
 }
 
 fn same_but_for_version(a: &Map<String, Value>, b: &Map<String, Value>) -> bool {

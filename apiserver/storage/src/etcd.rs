@@ -127,7 +127,7 @@ impl EtcdStorage {
             };
             let keeps = match &decided {
                 Ok(Verdict::Write { object, .. }) => {
-                    current.as_ref().is_some_and(|c| !c.is_stale() && envelope::same_content(c.value(), object))
+                    current.as_ref().is_some_and(|c| self.config.is_stored_as(c, object))
                 }
                 Ok(Verdict::Delete) => current.is_none(),
                 Ok(Verdict::Keep) | Err(_) => true,

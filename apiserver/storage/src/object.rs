@@ -6,7 +6,7 @@ use std::{
 use bytes::Bytes;
 use keelstone_env::Cost;
 use keelstone_machinery::{
-    codec,
+    codec, meta, raw,
     status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
@@ -43,6 +43,8 @@ struct Shared {
     key: Box<str>,
     revision: i64,
     stale: Stale,
+    /// See [`crate::envelope::digest`]; 0 for a built-in kind.
+    digest: u32,
     selectable: Selectable,
     json: OnceLock<Bytes>,
     /// Stands for `json`, which then stays empty.
@@ -98,6 +100,26 @@ impl StoredObject {
             shared.stale = stale;
         }
         self
+    }
+
+    #[must_use]
+    pub(crate) fn with_digest(mut self, digest: u32) -> Self {
+        if let Some(shared) = Arc::get_mut(&mut self.shared) {
+            shared.digest = digest;
+        }
+        self
+    }
+
+    pub(crate) fn digest(&self) -> u32 {
+        self.shared.digest
+    }
+
+    /// Whether it has this apiVersion. The object is not decoded for that.
+    pub(crate) fn is_in(&self, api_version: &str) -> bool {
+        if let Some(value) = self.value.get() {
+            return meta::api_version(value) == api_version;
+        }
+        std::str::from_utf8(&self.to_json()).is_ok_and(|json| raw::field(json, "apiVersion") == Some(api_version))
     }
 
     pub(crate) fn stale(&self) -> Stale {
@@ -163,6 +185,7 @@ impl StoredObject {
             key: self.key().into(),
             revision: self.revision(),
             stale: self.stale(),
+            digest: self.digest(),
             selectable: self.selectable().clone(),
             compressed: Some(compressed),
             type_fields: self.cuts(TypeFields::Omitted).into(),

@@ -1,33 +1,13 @@
 //! Which keywords a schema sets. Generators write zero values such as `nullable: false`, which mean nothing in Go.
 
+use keelstone_machinery::{facts::Facts, zeros};
 use serde_json::Value;
 
-/// Go tells a zero value of these from none.
-const POINTERS: [&str; 12] = [
-    "$ref",
-    "additionalItems",
-    "additionalProperties",
-    "default",
-    "dependencies",
-    "example",
-    "externalDocs",
-    "items",
-    "not",
-    "x-kubernetes-list-type",
-    "x-kubernetes-map-type",
-    "x-kubernetes-preserve-unknown-fields",
-];
-
 pub fn is_set(schema: &Value, name: &str) -> bool {
-    match &schema[name] {
-        Value::Null => false,
-        _ if POINTERS.contains(&name) => true,
-        Value::Bool(is_true) => *is_true,
-        Value::String(text) => !text.is_empty(),
-        Value::Array(list) => !list.is_empty(),
-        Value::Object(map) => !map.is_empty(),
-        Value::Number(_) => true,
-    }
+    let (facts, value) = (Facts::global(), &schema[name]);
+    let field = facts.by_name("apiextensions.v1.JSONSchemaProps").and_then(|id| facts.get(id).fields.get(name));
+    // Kubernetes tells empty `dependencies` from none.
+    !value.is_null() && (name == "dependencies" || !field.is_some_and(|field| zeros::is_unset(field, value)))
 }
 
 pub fn sets_only(schema: &Value, allowed: &[&str]) -> bool {

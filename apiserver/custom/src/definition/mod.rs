@@ -71,15 +71,33 @@ pub fn note_stored_version(definition: &mut Value) {
     definition["status"]["storedVersions"] = stored.into();
 }
 
-/// Errors of a definition, beside the errors of its metadata.
+/// How much of a schema with errors is checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Depth {
+    /// Not its defaults and CEL rules, whose errors would mostly follow from the first ones.
+    FirstErrors,
+    All,
+}
+
+/// Errors of a new definition, except for those of its metadata.
 pub fn check(definition: &Value, causes: &mut Causes) {
+    check_to(Depth::FirstErrors, definition, causes);
+}
+
+/// As [`check`], but no error hides another. An update may keep the errors that an earlier release has stored, and
+/// these must not turn off other checks.
+pub fn check_all(definition: &Value, causes: &mut Causes) {
+    check_to(Depth::All, definition, causes);
+}
+
+fn check_to(depth: Depth, definition: &Value, causes: &mut Causes) {
     let spec = &definition["spec"];
     let wanted = format!("{}.{}", text(&spec["names"], "plural"), text(spec, "group"));
     if meta::name(definition) != wanted {
         let detail = "must be spec.names.plural+\".\"+spec.group";
         causes.invalid(&Path::from("metadata.name"), meta::name(definition), detail);
     }
-    check_spec(spec, causes);
+    check_spec(spec, depth, causes);
     check_status(definition, causes);
     check_stored_versions(definition, causes);
     let approval = status::approval(definition);
@@ -120,7 +138,7 @@ pub fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     }
 }
 
-fn check_spec(spec: &Value, causes: &mut Causes) {
+fn check_spec(spec: &Value, depth: Depth, causes: &mut Causes) {
     let at = Path::new("spec");
     let group = text(spec, "group");
     if group.is_empty() {
@@ -135,7 +153,7 @@ fn check_spec(spec: &Value, causes: &mut Causes) {
         "Cluster" | "Namespaced" => {}
         other => causes.not_supported(&at.child("scope"), other, &["Cluster", "Namespaced"]),
     }
-    versions::check(spec, &at, causes);
+    versions::check(spec, depth, &at, causes);
     let (names, at_names) = (&spec["names"], at.child("names"));
     for name in ["plural", "singular", "kind", "listKind"] {
         if text(names, name).is_empty() {

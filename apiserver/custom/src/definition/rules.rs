@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     default_values, items,
     keywords::{is_set, sets_only},
-    structure, text,
+    structure, text, Depth,
 };
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
@@ -51,7 +51,7 @@ struct Position<'a> {
 }
 
 /// Errors of a version's schema.
-pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
+pub fn check(schema: &Value, has_status: bool, depth: Depth, at: &Path, causes: &mut Causes) {
     let mut found = Causes::new();
     if has_status && !sets_only(schema, &AT_ROOT) {
         let detail = format!(
@@ -65,18 +65,16 @@ pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
     }
     let mut structural = Causes::new();
     structure::check(schema, at, &mut structural);
-    if structural.is_empty() {
+    if structural.is_empty() || depth == Depth::All {
         default_values::check(schema, at, &mut structural);
         default_values::check_size(schema, at, &mut structural);
     }
     found.extend(structural);
     check_part(schema, Position { is_root: true, ..Position::default() }, at, &mut found);
-    // Earlier releases stored `$schema`. Such a definition can still be updated, so its rules need the check too.
-    let dialects = found.list().iter().filter(|cause| cause.field.ends_with(".$schema")).count();
-    if found.len() == dialects {
+    if found.is_empty() || depth == Depth::All {
         Rules::validate(schema, at, &mut found);
     }
-    if dialects > 0 {
+    if found.list().iter().any(|cause| cause.field.ends_with(".$schema")) {
         // Kubernetes reports it here.
         found.invalid(at, "", "has the unsupported keyword $schema");
     }
@@ -89,7 +87,7 @@ fn check_part(schema: &Value, position: Position, at: &Path, causes: &mut Causes
     }
     check_words(schema, position, at, causes);
     check_lists(schema, at, causes);
-    // Rules are compiled for sound schemas alone. A missing one is told of in any case.
+    // A missing rule is reported even if the others are not compiled.
     for (index, rule) in items(schema, "x-kubernetes-validations").enumerate() {
         if text(rule, "rule").trim().is_empty() {
             causes.required(&at.child("x-kubernetes-validations").index(index).child("rule"), "rule is not specified");

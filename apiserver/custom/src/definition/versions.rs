@@ -6,7 +6,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use super::{items, rules, text};
+use super::{items, rules, text, Depth};
 use crate::{
     constants::{DEPRECATION_WARNING_BYTES_MAX, SELECTABLE_FIELDS_MAX},
     schema::Schema,
@@ -29,7 +29,7 @@ fn parts<'a>(spec: &'a Value, name: &str, joint: &str, at: &Path) -> Vec<(Path, 
     }
 }
 
-pub fn check(spec: &Value, at: &Path, causes: &mut Causes) {
+pub fn check(spec: &Value, depth: Depth, at: &Path, causes: &mut Causes) {
     let all = at.child("versions");
     let mut names: Vec<&str> = Vec::new();
     for (index, version) in items(spec, "versions").enumerate() {
@@ -66,7 +66,7 @@ pub fn check(spec: &Value, at: &Path, causes: &mut Causes) {
                 1 => items(spec, "versions").any(serves_status),
                 _ => serves_status(&spec["versions"][index]),
             };
-            rules::check(&schema["openAPIV3Schema"], has_status, &at.child("openAPIV3Schema"), causes);
+            rules::check(&schema["openAPIV3Schema"], has_status, depth, &at.child("openAPIV3Schema"), causes);
         }
     }
     for (at, subresources) in parts(spec, "subresources", "subresources", at) {

@@ -193,7 +193,10 @@ impl<'a> Node<'a> {
         if matches!(self.part, Part::Leaf) && !set.children.is_empty() {
             *set = FieldSet { member: true, ..FieldSet::default() };
         }
-        set.children.iter_mut().for_each(|(element, child)| self.below(element).adapt(child));
+        // The items of what is no longer a list, such as a field that was removed, keep their paths.
+        let fits = |element: &Element| self.is_list() || matches!(element, Element::Field(_));
+        let children = set.children.iter_mut().filter(|(element, _)| fits(element));
+        children.for_each(|(element, child)| self.below(element).adapt(child));
     }
 }
 

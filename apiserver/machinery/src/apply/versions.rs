@@ -12,7 +12,7 @@ use crate::{meta, schema::Schema, status::ApiResult, zeros};
 /// The versions of a kind.
 #[async_trait]
 pub trait Versions: Send + Sync {
-    /// `None` for a version that is not served. Its paths are then read as those of the request's version.
+    /// `None` for a version that was removed. Its paths are then read as those of the request's version.
     fn schema(&self, api_version: &str) -> Option<Schema>;
 
     /// # Errors

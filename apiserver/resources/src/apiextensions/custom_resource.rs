@@ -51,6 +51,10 @@ impl Resource for CustomResource {
         }
     }
 
+    fn is_served(&self) -> bool {
+        self.version.is_served
+    }
+
     fn refuses_new(&self) -> Option<&str> {
         self.is_terminating.then_some("create not allowed while custom resource definition is terminating")
     }

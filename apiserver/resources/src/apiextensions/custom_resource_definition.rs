@@ -1,10 +1,14 @@
+use base64::prelude::{Engine, BASE64_STANDARD};
 use keelstone_custom::definition;
-use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
-use keelstone_registry::{newly_wrong, Column, Resource, WriteContext};
+use keelstone_machinery::{
+    field::{Causes, Path},
+    meta, ResourceInfo, SubresourceInfo,
+};
+use keelstone_registry::{newly_found, Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
-use crate::columns;
-use crate::json::{at, copy, is_empty, set};
+use crate::columns::{self, cell, column, wide};
+use crate::json::{at, copy, flag, is_empty, items, set, text};
 use crate::strategy;
 
 static INFO: ResourceInfo = ResourceInfo {
@@ -20,7 +24,18 @@ static INFO: ResourceInfo = ResourceInfo {
 
 static SUBRESOURCES: &[SubresourceInfo] = &[strategy::status("apiextensions.k8s.io", "v1", "CustomResourceDefinition")];
 
-static COLUMNS: &[Column] = &[columns::NAME, columns::CREATED_AT];
+const CA_BUNDLE: &str = "spec.conversion.webhook.clientConfig.caBundle";
+
+static COLUMNS: &[Column] = &[
+    columns::NAME,
+    column("Scope", "string", "Whether the objects belong to a namespace or to the cluster."),
+    column("Versions", "string", "The versions that clients can use."),
+    columns::CREATED_AT,
+    wide("Group", "string", "The API group of the objects."),
+    wide("Kind", "string", "The kind of the objects."),
+    wide("ShortNames", "string", "Other names of the resource."),
+    wide("Established", "boolean", "Whether the objects are served."),
+];
 
 /// CustomResourceDefinition, apiextensions.k8s.io/v1.
 pub struct CustomResourceDefinitions;
@@ -32,6 +47,9 @@ impl Resource for CustomResourceDefinitions {
 
     fn default(&self, object: &mut Value) {
         definition::default(object);
+        if is_empty(object, "status.storedVersions") {
+            definition::note_stored_version(object);
+        }
     }
 
     fn prepare_for_create(&self, _: &WriteContext, object: &mut Value) {
@@ -42,9 +60,7 @@ impl Resource for CustomResourceDefinitions {
     fn prepare_for_update(&self, context: &WriteContext, new: &mut Value, old: &Value) {
         if context.subresource == "status" {
             copy(new, old, "spec");
-            if is_empty(new, "status.storedVersions") {
-                definition::note_stored_version(new);
-            }
+            self.default(new);
         } else {
             copy(new, old, "status");
             definition::note_stored_version(new);
@@ -59,7 +75,7 @@ impl Resource for CustomResourceDefinitions {
         if context.subresource == "status" {
             return definition::check_status(new, causes);
         }
-        newly_wrong(self, new, old, causes);
+        newly_found(definition::check_all, new, old, causes);
     }
 
     fn warnings(&self, new: &Value, old: Option<&Value>) -> Vec<String> {
@@ -68,6 +84,11 @@ impl Resource for CustomResourceDefinitions {
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
         definition::check_update(new, old, causes);
+        // Without its CA, the webhook cannot be called, and the existing objects cannot be read.
+        if is_established(old) && has_invalid_ca(new) && !has_invalid_ca(old) {
+            let at = Path::from("spec.conversion.webhookClientConfig.caBundle");
+            causes.invalid(&at, text(new, CA_BUNDLE), "must contain a certificate in PEM format");
+        }
     }
 
     fn has_generation(&self) -> bool {
@@ -107,8 +128,32 @@ impl Resource for CustomResourceDefinitions {
     }
 
     fn row(&self, object: &Value, _: i64) -> Vec<Value> {
-        vec![columns::name(object), columns::created_at(object)]
+        let label =
+            |one: &Value| format!("{}{}", text(one, "name"), if flag(one, "storage") { "(storage)" } else { "" });
+        let mut versions: Vec<_> =
+            items(object, "spec.versions").iter().filter(|one| flag(one, "served")).map(label).collect();
+        versions.sort();
+        let short_names: Vec<_> = items(object, "spec.names.shortNames").iter().filter_map(Value::as_str).collect();
+        vec![
+            columns::name(object),
+            cell(object, "spec.scope"),
+            versions.join(",").into(),
+            columns::created_at(object),
+            cell(object, "spec.group"),
+            cell(object, "spec.names.kind"),
+            short_names.join(",").into(),
+            is_established(object).into(),
+        ]
     }
+}
+
+fn is_established(definition: &Value) -> bool {
+    columns::condition(definition, "Established")["status"] == "True"
+}
+
+fn has_invalid_ca(definition: &Value) -> bool {
+    let bundle = BASE64_STANDARD.decode(text(definition, CA_BUNDLE)).unwrap_or_default();
+    !bundle.is_empty() && !keelstone_pki::certificates(&bundle).iter().any(Result::is_ok)
 }
 
 #[cfg(test)]
@@ -116,15 +161,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stored_dialect_is_kept_and_hides_no_invalid_rule() {
-        let with = |rule: &str| {
-            let schema = json!({"type": "object", "$schema": "x", "x-kubernetes-validations": [{"rule": rule}]});
-            json!({"spec": {"versions": [{"name": "v1", "storage": true, "schema": {"openAPIV3Schema": schema}}]}})
-        };
-        for (rule, is_accepted) in [("1 < 2", true), ("(", false)] {
-            let mut causes = Causes::new();
-            newly_wrong(&CustomResourceDefinitions, &with(rule), &with("true"), &mut causes);
-            assert_eq!(causes.is_empty(), is_accepted, "{rule}: {:?}", causes.list());
+    fn a_stored_error_is_kept_and_hides_no_new_one() {
+        let stored = [json!({"$schema": "x"}), json!({"additionalItems": {}}), json!({"not": {"default": false}})];
+        let changes = [
+            (json!({"type": "string", "x-kubernetes-validations": [{"rule": "1 < 2"}]}), true),
+            (json!({"type": "string", "x-kubernetes-validations": [{"rule": "("}]}), false),
+            (json!({"type": "string", "default": 1}), false),
+        ];
+        for mut schema in stored {
+            schema["type"] = "object".into();
+            let mut with = |field: &Value| {
+                schema["properties"] = json!({"a": field});
+                json!({"spec": {"versions": [{"name": "v1", "storage": true, "schema": {"openAPIV3Schema": schema}}]}})
+            };
+            for (field, is_accepted) in &changes {
+                let (new, old, mut causes) = (with(field), with(&json!({"type": "string"})), Causes::new());
+                CustomResourceDefinitions.validate_again(&WriteContext::default(), &new, &old, &mut causes);
+                assert_eq!(causes.is_empty(), *is_accepted, "{new}: {:?}", causes.list());
+            }
         }
     }
 

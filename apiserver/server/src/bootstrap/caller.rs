@@ -41,6 +41,14 @@ impl ApiCaller {
         self.call(Method::PUT, path, Some(object)).await
     }
 
+    /// Applies a configuration, and takes its fields from other managers.
+    ///
+    /// # Errors
+    /// Any Status.
+    pub async fn apply(&self, path: &str, manager: &str, configuration: &Value) -> ApiResult<Value> {
+        self.call(Method::PATCH, &format!("{path}?fieldManager={manager}&force=true"), Some(configuration)).await
+    }
+
     /// # Errors
     /// Any Status.
     pub async fn delete(&self, path: &str) -> ApiResult<Value> {
@@ -49,11 +57,12 @@ impl ApiCaller {
 
     async fn call(&self, method: Method, path: &str, object: Option<&Value>) -> ApiResult<Value> {
         let body = object.map_or_else(Bytes::new, |o| o.to_string().into());
+        let content_type = if method == Method::PATCH { "application/apply-patch+yaml" } else { "application/json" };
         let request = Request::builder()
             .method(method)
             .uri(path)
             .header("user-agent", "kube-apiserver")
-            .header("content-type", "application/json")
+            .header("content-type", content_type)
             .body(body)
             .map_err(|error| ApiStatus::internal(error.to_string()))?;
         let response = self.0.call_local(request).await;

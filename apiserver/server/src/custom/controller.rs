@@ -11,7 +11,7 @@ use keelstone_custom::{
     Version,
 };
 use keelstone_machinery::{gvk::GroupResource, meta, status::ApiResult};
-use keelstone_registry::{DeleteOptions, ListParams, NoHook, ResourceStore, SharedResource, WriteRequest};
+use keelstone_registry::{DeleteOptions, ListParams, NoHook, ResourceStore, WriteRequest};
 use keelstone_resources::CustomResource;
 use keelstone_storage::StoredObject;
 use serde_json::Value;
@@ -189,7 +189,7 @@ fn objects_of(state: &State, definition: &Value) -> Option<Arc<ResourceStore>> {
     let resource = GroupResource { group: text(&spec["group"]), resource: text(&spec["names"]["plural"]) };
     if let Some(store) = state.registry.by_resource(&resource) {
         // A definition of a kind that is built in has none.
-        return Some(store).filter(|store| !matches!(store.resource(), SharedResource::BuiltIn(_)));
+        return Some(store).filter(|store| store.resource().is_custom());
     }
     let established = definition::condition(definition, "Established")?;
     let mut versions = spec["versions"].as_array()?.iter();

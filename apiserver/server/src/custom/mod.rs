@@ -20,7 +20,7 @@ use keelstone_machinery::{
     gvk::GroupResource,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_registry::{CustomKind, Registry, Resource, ResourceStore, SharedResource};
+use keelstone_registry::{CustomKind, Registry, Resource, ResourceStore};
 use keelstone_resources::CustomResource;
 use keelstone_storage::{Cacher, Freshness, ListOptions, StoredObject};
 use serde_json::{json, Value};
@@ -173,7 +173,7 @@ impl Definitions {
         let info = &context.info;
         let find = || state.registry.get(&info.group, &info.version, &info.resource);
         match &context.store {
-            Some(store) if matches!(store.resource(), SharedResource::BuiltIn(_)) => return Ok(store.clone()),
+            Some(store) if !store.resource().is_custom() => return Ok(store.clone()),
             // Custom kinds always have a group.
             None if info.group.is_empty() => return Err(ApiStatus::no_such_path()),
             _ => self.settle(state).await,
@@ -214,10 +214,10 @@ async fn read(
     let work = move || {
         let definition = object.into_value();
         let (spec, status) = (&definition["spec"], &definition["status"]);
-        let versions = custom::served(&definition);
+        let is_unserved = custom::served(&definition).is_empty();
         let is_terminating = custom::is_terminating(&definition);
         let uid = &definition["metadata"]["uid"];
-        let reading = json!([uid, spec, status["acceptedNames"], versions.is_empty()]).to_string();
+        let reading = json!([uid, spec, status["acceptedNames"], is_unserved]).to_string();
         let served = Served {
             revision: 0,
             meaning: Meaning { digest: Sha256::digest(reading.as_bytes()).into(), is_terminating },
@@ -226,16 +226,15 @@ async fn read(
                 resource: spec["names"]["plural"].as_str()?.to_owned(),
             },
         };
-        if versions.is_empty() || before == Some(served.meaning) {
+        if is_unserved || before == Some(served.meaning) {
             return Some((served, None));
         }
         let make = |version: &Value| -> Arc<dyn Resource> {
             Arc::new(CustomResource::new(custom::Version::read(&definition, version), is_terminating))
         };
-        let made: Vec<Arc<dyn Resource>> = versions.into_iter().map(&make).collect();
-        let storage = spec["versions"].as_array()?.iter().find(|version| version["storage"] == true)?;
-        let is_stored = |one: &&Arc<dyn Resource>| storage["name"] == one.info().version;
-        let stored = made.iter().find(is_stored).cloned().unwrap_or_else(|| make(storage));
+        let versions = spec["versions"].as_array()?;
+        let made: Vec<Arc<dyn Resource>> = versions.iter().map(make).collect();
+        let stored = made[versions.iter().position(|version| version["storage"] == true)?].clone();
         let differs = spec["conversion"]["strategy"] == "Webhook";
         let convert = convert::between_versions(converting, &definition);
         Some((served, Some(CustomKind { stored, served: made, convert, differs })))
@@ -246,7 +245,7 @@ async fn read(
 /// True if something changed.
 fn serve(state: &State, resource: &GroupResource, kind: Option<CustomKind>, keeps_watches: bool) -> bool {
     let known = state.registry.by_resource(resource);
-    if known.as_ref().is_some_and(|store| matches!(store.resource(), SharedResource::BuiltIn(_))) {
+    if known.as_ref().is_some_and(|store| !store.resource().is_custom()) {
         // A definition of a kind that is built in changes nothing.
         return false;
     }

@@ -23,6 +23,8 @@ use crate::{
 };
 
 const DANGLING: &str = "Dangling";
+/// Kubernetes' manager of that condition.
+const MANAGER: &str = "api-priority-and-fairness-config-consumer-v1";
 
 /// The objects of one kind as the watch cache has them.
 #[derive(Default)]
@@ -90,9 +92,14 @@ async fn follow_forever(state: &Arc<State>) {
 async fn update_condition(state: &State, caller: &ApiCaller, schema: &Value) {
     let level = schema["spec"]["priorityLevelConfiguration"]["name"].as_str().unwrap_or_default();
     let now = meta::rfc3339_from_unix(state.env.unix_time_s());
-    let Some(changed) = with_condition(schema, level, state.flow.table().has_level(level), &now) else { return };
+    let Some(condition) = new_condition(schema, level, state.flow.table().has_level(level), &now) else { return };
     let name = meta::name(schema);
-    match caller.update(&format!("{}/status", path(SCHEMAS, name)), &changed).await {
+    let configuration = json!({
+        "apiVersion": format!("{GROUP}/v1"), "kind": "FlowSchema",
+        "metadata": {"name": name, "resourceVersion": meta::resource_version(schema)},
+        "status": {"conditions": [condition]},
+    });
+    match caller.apply(&format!("{}/status", path(SCHEMAS, name)), MANAGER, &configuration).await {
         // Another master was faster, or the next round does it.
         Err(error) if !error.is_conflict() && !error.is_not_found() => {
             tracing::info!(flow_schema = name, %error, "failed to update the status of a flow schema; will retry");
@@ -101,31 +108,19 @@ async fn update_condition(state: &State, caller: &ApiCaller, schema: &Value) {
     }
 }
 
-/// The schema with a condition that says whether its level is there; `None` if it has that.
-fn with_condition(schema: &Value, level: &str, has_level: bool, now: &str) -> Option<Value> {
+/// The condition that says whether the schema's level exists; `None` if the schema has it.
+fn new_condition(schema: &Value, level: &str, has_level: bool, now: &str) -> Option<Value> {
     let (status, reason, rest) = if has_level {
         ("False", "Found", "and it exists")
     } else {
         ("True", "NotFound", "but there is no such object")
     };
     let message = format!("This FlowSchema references the PriorityLevelConfiguration object named {level:?} {rest}");
-    let mut conditions = schema["status"]["conditions"].as_array().cloned().unwrap_or_default();
-    let wanted = json!({"type": DANGLING, "status": status, "reason": reason, "message": message});
-    let is_said =
-        |condition: &Value| ["status", "reason", "message"].iter().all(|part| condition[part] == wanted[part]);
-    let old = conditions.iter().position(|condition| condition["type"] == DANGLING);
-    if old.is_some_and(|old| is_said(&conditions[old])) {
-        return None;
-    }
-    let mut condition = wanted;
-    condition["lastTransitionTime"] = now.into();
-    match old {
-        Some(old) => conditions[old] = condition,
-        None => conditions.push(condition),
-    }
-    let mut changed = schema.clone();
-    changed["status"] = json!({"conditions": conditions});
-    Some(changed)
+    let wanted =
+        json!({"type": DANGLING, "status": status, "reason": reason, "message": message, "lastTransitionTime": now});
+    let is_said = |old: &Value| ["type", "status", "reason", "message"].iter().all(|part| old[part] == wanted[part]);
+    let mut conditions = schema["status"]["conditions"].as_array().into_iter().flatten();
+    (!conditions.any(is_said)).then_some(wanted)
 }
 
 #[cfg(test)]
@@ -134,18 +129,11 @@ mod tests {
 
     #[test]
     fn a_schema_says_once_whether_its_level_is_there() {
-        let other = json!({"type": "Other", "status": "True"});
-        let schema = json!({"metadata": {"name": "s"}, "status": {"conditions": [other]}});
-        let lost = with_condition(&schema, "gone", false, "t1").unwrap();
-        let conditions = &lost["status"]["conditions"];
-        assert_eq!(
-            (&conditions[0], &conditions[1]["status"], &conditions[1]["reason"]),
-            (&other, &"True".into(), &"NotFound".into())
-        );
-        assert_eq!(with_condition(&lost, "gone", false, "t2"), None);
-        let found = with_condition(&lost, "gone", true, "t2").unwrap();
-        let condition = &found["status"]["conditions"][1];
-        assert_eq!((&condition["status"], &condition["lastTransitionTime"]), (&"False".into(), &"t2".into()));
-        assert_eq!(found["status"]["conditions"].as_array().unwrap().len(), 2);
+        let lost = new_condition(&json!({}), "gone", false, "t1").unwrap();
+        assert_eq!((&lost["status"], &lost["reason"]), (&"True".into(), &"NotFound".into()));
+        let schema = json!({"status": {"conditions": [{"type": "Other", "status": "True"}, lost]}});
+        assert_eq!(new_condition(&schema, "gone", false, "t2"), None);
+        let found = new_condition(&schema, "gone", true, "t2").unwrap();
+        assert_eq!((&found["status"], &found["lastTransitionTime"]), (&"False".into(), &"t2".into()));
     }
 }

@@ -54,7 +54,7 @@ impl Patch {
     /// 400, 413, 415; 422 where `force` or `fieldManager` do not fit.
     pub(super) fn read(call: &Call<'_>, body: &[u8], schema: &Schema, manager: &str) -> ApiResult<Self> {
         // The resource decides which patches its subresources take.
-        let (context, is_custom) = (call.context, call.store.resource().schema().is_custom());
+        let (context, is_custom) = (call.context, call.store.resource().is_custom());
         let kind = match codec::media_type(context.header(header::CONTENT_TYPE)) {
             JSON_PATCH => PatchKind::Json,
             MERGE_PATCH => PatchKind::Merge,

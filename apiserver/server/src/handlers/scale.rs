@@ -1,9 +1,5 @@
 use http::{Response, StatusCode};
-use keelstone_machinery::{
-    gvk::GroupVersionKind,
-    meta,
-    status::{ApiResult, ApiStatus},
-};
+use keelstone_machinery::{gvk::GroupVersionKind, status::ApiResult};
 use keelstone_registry::PatchRequest;
 use serde_json::Value;
 
@@ -24,13 +20,14 @@ impl Call<'_> {
         let hook = Hook::new(self, request.dry_run);
         let (outcome, warnings) = if self.context.info.verb == "update" {
             let (scale, warnings) = decode::object(self.context, &body, &schema)?;
-            let scale = in_namespace(scale, namespace)?;
+            // Unlike a patch, an update with another namespace is refused even if the object does not exist.
+            self.store.check_namespace(namespace, &scale)?;
             let make = |_: Option<&Value>| Ok(scale.clone());
             let change = PatchRequest { make: &make, apply: false };
             (self.store.update_scale(&request, namespace, name, &change, &hook).await, warnings)
         } else {
             let patch = Patch::read(self, &body, &schema, &request.manager)?;
-            let make = |current: Option<&Value>| in_namespace(patch.put_on(current)?, namespace);
+            let make = |current: Option<&Value>| patch.put_on(current);
             let change = PatchRequest { make: &make, apply: patch.is_apply() };
             let outcome = self.store.update_scale(&request, namespace, name, &change, &hook).await;
             let warnings = patch.warnings(outcome.as_ref().err());
@@ -39,14 +36,4 @@ impl Call<'_> {
         self.warn(warnings);
         Ok(respond::object(StatusCode::OK, &outcome?, style))
     }
-}
-
-fn in_namespace(scale: Value, namespace: &str) -> ApiResult<Value> {
-    let given = meta::namespace(&scale);
-    if given.is_empty() || namespace.is_empty() || given == namespace {
-        return Ok(scale);
-    }
-    Err(ApiStatus::bad_request(format!(
-        "the namespace of the object ({given}) does not match the namespace on the URL ({namespace})"
-    )))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::Response;
 use keelstone_history::Moment;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
-use keelstone_registry::{Registry, SharedResource};
+use keelstone_registry::Registry;
 use tokio::sync::OnceCell;
 
 use super::Archive;
@@ -47,7 +47,7 @@ impl View {
             return self.document(state, &context, path).await;
         }
         let find = || self.registry.get(&info.group, &info.version, &info.resource);
-        if !find().is_some_and(|store| matches!(store.resource(), SharedResource::BuiltIn(_))) {
+        if find().is_none_or(|store| store.resource().is_custom()) {
             self.served(state).await?;
         }
         handlers::answer_from(state, &context, find().ok_or_else(ApiStatus::no_such_path)?, body::empty()).await
