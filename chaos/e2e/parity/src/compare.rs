@@ -16,7 +16,7 @@ use crate::{
     generate::{self, pointers, remove},
     intended::{self, Mismatch},
     level::{Finding, Level, Verdict},
-    program::Program,
+    program::{Program, Step},
     script::Answer,
     server::{Server, Session},
     steps::is_timeout,
@@ -58,7 +58,7 @@ impl Level for Pair<'_> {
             (1..program.steps.len()).map(move |after| changed(&|program| drop(program.steps.remove(after - 1))));
         let parts = program.steps.iter().enumerate().flat_map(move |(index, step)| {
             let without = move |pointer: String| changed(&|program| remove(&mut program.steps[index].body, &pointer));
-            removable(&step.body).into_iter().map(without)
+            removable(step).into_iter().map(without)
         });
         steps.chain(parts)
     }
@@ -66,8 +66,7 @@ impl Level for Pair<'_> {
     /// A difference counts only if a second run shows it too: kube-apiserver's admission reads caches that may lag.
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         match self.run(program, name).await? {
-            Verdict::Different(found) if found.program == *program => self.run(&with_long_watch(program), name).await,
-            Verdict::Different(_) => self.run(program, name).await,
+            Verdict::Different(_) => self.run(&with_long_watch(program), name).await,
             verdict => Ok(verdict),
         }
     }
@@ -76,7 +75,7 @@ impl Level for Pair<'_> {
         let mut script = program.script(&format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed)));
         let [mut ours, mut theirs] =
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
-        let (mut codes, mut objects) = (Vec::new(), BTreeMap::new());
+        let (mut codes, mut objects, mut definition) = (Vec::new(), BTreeMap::<String, Value>::new(), Value::Null);
         for (index, case) in script.cases.iter_mut().enumerate() {
             let (ours, theirs) = join(ours.ask(case), theirs.ask(case)).await;
             let failed = |who: &str, error| io::Error::other(format!("{who} did not answer `{}`: {error}", case.title));
@@ -109,13 +108,18 @@ impl Level for Pair<'_> {
             codes.push(theirs.code.to_string());
             let existing = ours.body.first().filter(|_| ours.code != 201);
             let name = existing.map(|object| object["details"]["name"].as_str().unwrap_or(meta::name(object)));
-            let before = name.and_then(|name| objects.get(name)).unwrap_or(&Value::Null);
+            // A conflict between managers names no object.
+            let is_meant = |key: &str| {
+                name == Some(key) || name == Some("") && step.line.split(['/', '?']).any(|part| part == key)
+            };
+            let before = objects.iter().find(|(key, _)| is_meant(key)).map_or(&Value::Null, |(_, object)| object);
             let mismatch = Mismatch {
                 step,
                 codes: (ours.code, theirs.code),
                 ours: ours.body.first().unwrap_or(&Value::Null),
                 theirs: &worded,
                 before,
+                definition: &definition,
                 differences: &differences,
             };
             let divergence = intended::hidden_divergence(&mismatch);
@@ -124,6 +128,9 @@ impl Level for Pair<'_> {
             }
             let object = theirs.body.first().filter(|object| meta::kind(object) == program.kind && !case.is_dry_run());
             objects.extend(object.map(|object| (meta::name(object).to_owned(), object.clone())));
+            if !step.awaited.is_empty() {
+                definition = worded.clone();
+            }
             case.answer = Some(theirs);
             match divergence {
                 _ if !differences.is_empty() => {}
@@ -142,15 +149,16 @@ impl Level for Pair<'_> {
 /// On a busy machine, the usual second may end before a server has sent all events.
 fn with_long_watch(program: &Program) -> Program {
     let mut program = program.clone();
-    if let Some(watch) = program.steps.last_mut() {
-        watch.line = watch.line.replace("timeoutSeconds=1", "timeoutSeconds=5");
+    for step in &mut program.steps {
+        step.line = step.line.replace("timeoutSeconds=1", "timeoutSeconds=5");
     }
     program
 }
 
-/// The operations of a JSON patch stay whole.
-fn removable(body: &Value) -> Vec<String> {
-    pointers(body).into_iter().filter(|pointer| !body.is_array() || pointer.rfind('/') == Some(0)).collect()
+/// The operations of a JSON patch stay whole, and so does a body whose effect is awaited.
+fn removable(Step { body, awaited, .. }: &Step) -> Vec<String> {
+    let is_part = |pointer: &String| awaited.is_empty() && (!body.is_array() || pointer.rfind('/') == Some(0));
+    pointers(body).into_iter().filter(is_part).collect()
 }
 
 fn has_timed_out(answer: &Answer) -> bool {

@@ -73,7 +73,7 @@ struct Arguments {
     /// The number of programs that run concurrently [default: 8 for `api`, 16 for `controllers`, 6 for `node`]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
-    /// For `api`: run only the seeds whose programs write one of these kinds. The custom kind is `Thing`
+    /// For `api`: run only the seeds whose programs write one of these kinds. The custom kinds are `Thing` and `ChangingThing`
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
     /// For `controllers` and `node`: overlook the differences whose places match, to see those behind them

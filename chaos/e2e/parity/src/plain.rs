@@ -62,6 +62,8 @@ impl Plain<'_> {
         match value {
             Value::String(text) => match key {
                 "resourceVersion" if !["", "0"].contains(&&*text) => "<version>".into(),
+                "caBundle" if !self.script.contains(&text) => "<ca>".into(),
+                "url" if text.ends_with("/convert") && !self.script.contains(&text) => "<webhook>".into(),
                 "continue" if !text.is_empty() => "<token>".into(),
                 _ => self.text(&text).into(),
             },

@@ -1,6 +1,6 @@
 //! A generated script in the form that can be shrunk: its bodies are values, and it has no name yet.
 
-use std::fmt::Write;
+use std::{fmt::Write, iter::once};
 
 use serde_json::Value;
 
@@ -20,7 +20,7 @@ pub struct Program {
     pub(crate) steps: Vec<Step>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Step {
     pub title: String,
     /// The method and the URL.
@@ -28,11 +28,13 @@ pub(crate) struct Step {
     pub headers: Vec<String>,
     /// Null is no body.
     pub body: Value,
+    /// Requests that succeed when this one has taken effect. Their responses are not compared.
+    pub awaited: Vec<Step>,
 }
 
 impl Step {
     pub fn new(title: &str, method: &str, url: &str) -> Self {
-        Self { title: title.into(), line: format!("{method} {url}"), headers: Vec::new(), body: Value::Null }
+        Self { title: title.into(), line: format!("{method} {url}"), ..Self::default() }
     }
 
     pub fn header(mut self, name: &str, value: &str) -> Self {
@@ -47,9 +49,10 @@ impl Step {
 
 impl Program {
     pub(crate) fn script(&self, namespace: &str) -> Script {
-        let setup = self.setup.iter().map(|step| step.clone().header("Setup", "true"));
+        let as_setup = |step: &Step| step.clone().header("Setup", "true");
+        let steps = self.steps.iter().flat_map(|step| once(step.clone()).chain(step.awaited.iter().map(as_setup)));
         let mut text = String::new();
-        for step in setup.chain(self.steps.iter().cloned()) {
+        for step in self.setup.iter().map(as_setup).chain(steps) {
             let _ = writeln!(text, "=== {}\n{}", step.title, step.line);
             step.headers.iter().for_each(|header| text.extend([header, "\n"]));
             if !step.body.is_null() {

@@ -8,6 +8,8 @@
 //! - `Until: 200` repeats the request until this is the response: for what the server does in the background.
 //! - `Setup: true` repeats the request until it succeeds. Its response is neither recorded nor compared.
 //! - `Pause: 300ms` waits after the response.
+//! - `Encode: protobuf` sends the JSON body as client-go would, and asks for protobuf. A body that Go's types cannot
+//!   hold stays JSON.
 //! - `Differs: /pointer` names a part of the response that is not ours; the comment above says why. The test also fails
 //!   if that part is the same.
 
@@ -15,7 +17,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response};
-use keelstone_machinery::codec;
+use keelstone_machinery::{codec, meta, zeros};
 use serde_json::{json, Value};
 
 /// Headers of answers that clients go by.
@@ -108,6 +110,7 @@ impl Case {
         let first = lines.next().unwrap_or_default();
         let (method, url) = first.split_once(' ').ok_or("the first line must have a method and a URL")?;
         let (mut asked, mut request) = (ScriptedRequest::default(), Request::builder().method(method).uri(url));
+        let mut is_protobuf = false;
         for line in lines.by_ref().take_while(|line| !line.is_empty()) {
             let malformed = || format!("malformed header {line:?}");
             match line.split_once(": ").ok_or_else(malformed)? {
@@ -118,6 +121,7 @@ impl Case {
                 ("Until", code) => asked.until = Some(code.parse().map_err(|_| malformed())?),
                 ("Setup", _) => asked.is_setup = true,
                 ("Pause", time) => asked.pause = keelstone_env::duration::parse(time).ok_or_else(malformed)?,
+                ("Encode", "protobuf") => is_protobuf = true,
                 ("Differs", _) => {}
                 (name, value) => {
                     request = request.header(name, HeaderValue::from_bytes(value.as_bytes()).map_err(|_| malformed())?);
@@ -125,8 +129,21 @@ impl Case {
             }
         }
         let body = lines.collect::<Vec<_>>().join("\n");
-        Ok(ScriptedRequest { request: request.body(body.into()).map_err(|error| error.to_string())?, ..asked })
+        let mut request = request.body(body.into()).map_err(|error| error.to_string())?;
+        if let Some(body) = is_protobuf.then(|| as_protobuf(request.body())).flatten() {
+            *request.body_mut() = body;
+            for name in [header::CONTENT_TYPE, header::ACCEPT] {
+                request.headers_mut().insert(name, HeaderValue::from_static(codec::PROTOBUF));
+            }
+        }
+        Ok(ScriptedRequest { request, ..asked })
     }
+}
+
+fn as_protobuf(json: &Bytes) -> Option<Bytes> {
+    let object = serde_json::from_slice(json).ok()?;
+    let schema = meta::gvk(&object).into();
+    codec::encode_protobuf(&zeros::as_go(&schema, object)).ok().map(Bytes::from)
 }
 
 impl Answer {

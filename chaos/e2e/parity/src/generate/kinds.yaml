@@ -28,6 +28,8 @@ texts:
 avoided:
   # The first three say which object is meant. Kubernetes returns `selfLink` from a dry run, and never stores it.
   ObjectMeta: [name, generateName, namespace, managedFields, selfLink]
+  # Always refused, and the table of types lacks its protobuf form.
+  JSONSchemaProps: [dependencies]
   # It would affect concurrent programs.
   PriorityClass: [globalDefault]
   # Differences that docs/reference/api.md lists.
@@ -843,7 +845,8 @@ kinds:
             lendablePercent: *small
             limitResponse!: {any: [{type!: Reject}, {type!: Queue, queuing!: {queues: 8, handSize: *some, queueLengthLimit: *some}}]}
         status: {conditions: *conditions}
-  - kind: FlowSchema
+  - &flow-schema
+    kind: FlowSchema
     plural: flowschemas
     is_global: true
     dry_name: x
@@ -857,46 +860,75 @@ kinds:
             - subjects!: [{kind!: User, user!: {name!: x}}, {kind!: ServiceAccount, serviceAccount!: {namespace!: x, name!: "*"}}]
               resourceRules!: [{verbs!: [get, list], apiGroups!: ["", apps], resources!: [pods], clusterScope: *bool, namespaces!: [x, y]}]
             - {subjects!: [{kind!: Group, group!: {name!: x}}], nonResourceRules!: [{verbs!: ["*"], nonResourceURLs!: [/x, /y/*]}]}
-  - kind: APIService
+        status: {conditions: *conditions}
+  - <<: *flow-schema
+    dry_name: stored
+    subresources: [status]
+    needs:
+      - - flowschemas
+        - {apiVersion: flowcontrol.apiserver.k8s.io/v1, kind: FlowSchema, metadata: {name: stored}, spec: {priorityLevelConfiguration: {name: x}}}
+  - &api-service
+    kind: APIService
     plural: apiservices
     is_global: true
     dry_name: v1.dry.example.com
     versions:
       apiregistration.k8s.io/v1:
-        spec!:
+        spec!: &api-service-spec
           group!: dry.example.com
           version!: v1
           groupPriorityMinimum!: *some
           versionPriority!: *some
           service: {namespace!: x, name!: x, port: 8443}
           insecureSkipTLSVerify: *rarely
-  - kind: IPAddress
+  - <<: *api-service
+    dry_name: v1.api.example.com
+    subresources: [status]
+    versions:
+      apiregistration.k8s.io/v1: {spec!: {<<: *api-service-spec, group!: api.example.com}, status: {conditions: *conditions}}
+    needs:
+      - - apiservices
+        - apiVersion: apiregistration.k8s.io/v1
+          kind: APIService
+          metadata: {name: v1.api.example.com}
+          spec: {group: api.example.com, version: v1, groupPriorityMinimum: 1, versionPriority: 1}
+  - &ip-address
+    kind: IPAddress
     plural: ipaddresses
     is_global: true
     dry_name: 192.0.2.1
     versions:
       networking.k8s.io/v1: {spec!: {parentRef!: {group: example.com, resource!: x, namespace: x, name!: x}}}
+  - <<: *ip-address
+    dry_name: 192.0.2.2
+    needs:
+      - - ipaddresses
+        - {apiVersion: networking.k8s.io/v1, kind: IPAddress, metadata: {name: 192.0.2.2}, spec: {parentRef: {resource: x, name: x}}}
   - kind: ServiceCIDR
     plural: servicecidrs
     is_global: true
     dry_name: x
     versions:
       networking.k8s.io/v1: {spec!: {cidrs!: [{any: [10.1.0.0/16, 10.1.0.1/16]}, "2001:db8::/112"]}, status: {conditions: *standard-conditions}}
-  - kind: CustomResourceDefinition
+  - &definition
+    kind: CustomResourceDefinition
     plural: customresourcedefinitions
     is_global: true
     weight: 3
     dry_name: things.dry.example.com
     versions:
       apiextensions.k8s.io/v1:
-        spec!:
+        spec!: &definition-spec
           group!: dry.example.com
           scope!: {any: [Namespaced, Cluster]}
           names!: {plural!: things, kind!: Thing, shortNames: [x, y], categories: [all]}
           conversion:
             any:
               - {strategy!: None}
-              - {strategy!: Webhook, webhook!: {conversionReviewVersions!: [v1], clientConfig!: {service!: {namespace!: x, name!: x, path: /x}}}}
+              - strategy!: Webhook
+                webhook!:
+                  conversionReviewVersions!: [v1]
+                  clientConfig!: {service!: {namespace!: x, name!: x, path: /x}, caBundle: {any: ["${ca}", eA==]}}
           versions!:
             all:
               - name!: v2
@@ -931,6 +963,23 @@ kinds:
                             x-kubernetes-list-type!: map
                             x-kubernetes-list-map-keys!: [key]
                             items!: {type!: object, required!: [key], properties!: {key!: {type!: string}}}
+  - <<: *definition
+    dry_name: things.stored.example.com
+    subresources: [status]
+    versions:
+      apiextensions.k8s.io/v1:
+        spec!: {<<: *definition-spec, group!: stored.example.com, scope!: {any: [Namespaced, Namespaced, Namespaced, Cluster]}}
+        status: {acceptedNames: {plural!: things, kind!: Thing}, storedVersions: [v1, v2], conditions: *conditions}
+    needs:
+      - - customresourcedefinitions
+        - apiVersion: apiextensions.k8s.io/v1
+          kind: CustomResourceDefinition
+          metadata: {name: things.stored.example.com}
+          spec:
+            group: stored.example.com
+            scope: Namespaced
+            names: {plural: things, kind: Thing}
+            versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
 
 # The labels of the policy `Namespace`.
 security:

@@ -1,10 +1,12 @@
 //! Makes a program from a seed: several managers write a few objects of one kind, in every way that the API offers.
 
 mod definition;
+mod design;
 mod extras;
 mod focus;
 mod odd;
 mod policy;
+mod schema;
 mod steps;
 pub(crate) mod template;
 
@@ -25,8 +27,6 @@ use crate::program::{Program, Step, NAMESPACE};
 const STEPS_MAX: usize = 16;
 /// The chance that a program writes a custom kind.
 const CUSTOM_CHANCE: f64 = 0.25;
-/// This many successive seeds share a definition, because kube-apiserver needs much time and memory for each.
-const SEEDS_PER_DEFINITION: u64 = 16;
 
 /// The file `kinds.yaml`.
 #[derive(Deserialize)]
@@ -50,7 +50,8 @@ struct Kind {
     /// Its objects have no namespace.
     is_global: bool,
     is_custom: bool,
-    /// Stored objects would change in the background, so programs only create one with this name, in dry runs.
+    /// Stored objects would change in the background, so programs write one with this name, in dry runs. They update
+    /// it if it is among the `needs`, and otherwise create it.
     dry_name: Option<String>,
     /// The template of each apiVersion.
     versions: BTreeMap<String, Value>,
@@ -69,6 +70,8 @@ struct Kind {
     policies: Vec<String>,
     /// The objects that exist from the start, each with its plural.
     needs: Vec<(String, Value)>,
+    /// A selectable field that only this revision of a definition has.
+    marker: Option<String>,
 }
 
 static CATALOG: LazyLock<Catalog> = LazyLock::new(|| template::catalog(include_str!("kinds.yaml")));
@@ -82,6 +85,25 @@ impl Kind {
     fn names(&self) -> [String; 2] {
         ["a", "b"].map(|name| if self.is_global { format!("{NAMESPACE}-{name}") } else { name.to_owned() })
     }
+
+    /// The stored object that dry runs update.
+    fn dry_object(&self) -> Option<&Value> {
+        self.needs.iter().map(|(_, object)| object).find(|object| Some(meta::name(object)) == self.dry_name.as_deref())
+    }
+
+    /// Applies what the kind needs, waits until all its versions are served, and notes where the watch starts.
+    fn setup(&self) -> Vec<Step> {
+        let query = self.marker.iter().map(|field| format!("?fieldSelector={field}=")).collect::<String>();
+        let list = |api_version: &String| {
+            let list = Step::new("the first list", "GET", &(self.collection(api_version) + &query));
+            list.header("Save", "start /metadata/resourceVersion")
+        };
+        self.needs
+            .iter()
+            .map(|(plural, object)| install(plural, object))
+            .chain(self.versions.keys().map(list))
+            .collect()
+    }
 }
 
 fn collection(api_version: &str, plural: &str, is_global: bool) -> String {
@@ -93,20 +115,30 @@ fn collection(api_version: &str, plural: &str, is_global: bool) -> String {
 /// The same seed gives the same program, until the generator changes.
 pub fn program(seed: u64) -> Program {
     let mut random = StdRng::seed_from_u64(seed);
-    let kind = built_in(&mut random).cloned().unwrap_or_else(|| definition::definition(seed / SEEDS_PER_DEFINITION));
+    let revisions =
+        built_in(&mut random).map_or_else(|| definition::revisions(seed, &mut random), |one| vec![one.clone()]);
+    let (kind, later) = (&revisions[0], &revisions[1..]);
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
-    let mut setup = vec![install("namespaces", &namespace)];
-    setup.extend(kind.needs.iter().map(|(plural, object)| install(plural, object)));
-    let count = random.random_range(STEPS_MAX / 2..=STEPS_MAX);
+    let setup = [vec![install("namespaces", &namespace)], kind.setup()].concat();
+    let count = random.random_range(STEPS_MAX / 2..=STEPS_MAX).div_ceil(later.len().max(1));
     let focus = focus::Focus::new(seed, &mut random);
-    let mut steps = Steps::new(random, focus, &kind);
-    setup.push(steps.first_list());
-    Program { kind: kind.kind.clone(), setup, steps: steps.make(count) }
+    let mut generator = Steps::new(random, focus, kind);
+    let mut steps = generator.requests(count);
+    for kind in later {
+        // The update of the definition is compared, and the lists wait for it.
+        let mut awaited = kind.setup();
+        let update = awaited.remove(0);
+        steps.push(Step { awaited, ..update });
+        generator.follow(kind);
+        steps.extend(generator.requests(count));
+    }
+    steps.extend(generator.end(!later.is_empty()));
+    Program { kind: kind.kind.clone(), setup, steps }
 }
 
 /// The kind that the seed's program writes.
 pub fn kind_of(seed: u64) -> String {
-    built_in(&mut StdRng::seed_from_u64(seed)).map_or(definition::KIND, |kind| &kind.kind).to_owned()
+    built_in(&mut StdRng::seed_from_u64(seed)).map_or(definition::name(seed), |kind| &kind.kind).to_owned()
 }
 
 /// A program's first choice. `None` stands for a custom kind.
@@ -115,10 +147,14 @@ fn built_in(random: &mut StdRng) -> Option<&'static Kind> {
     kind.filter(|_| !random.random_bool(CUSTOM_CHANCE))
 }
 
+fn url_of(plural: &str, object: &Value) -> String {
+    let collection = collection(meta::api_version(object), plural, meta::namespace(object).is_empty());
+    format!("{collection}/{}", meta::name(object))
+}
+
 /// An apply, so that it can be repeated.
 fn install(plural: &str, object: &Value) -> Step {
-    let collection = collection(meta::api_version(object), plural, meta::namespace(object).is_empty());
-    let url = format!("{collection}/{}?fieldManager=setup", meta::name(object));
+    let url = format!("{}?fieldManager=setup", url_of(plural, object));
     Step::new(&format!("the {}", meta::kind(object)), "PATCH", &url).body(APPLY, object.clone())
 }
 
@@ -129,7 +165,7 @@ mod tests {
     #[test]
     fn programs_repeat_and_reach_every_kind_and_step() {
         let (mut kinds, mut titles) = (BTreeSet::new(), BTreeSet::new());
-        for seed in 0..800 {
+        for seed in 0..900 {
             let made = program(seed);
             assert_eq!(made, program(seed));
             assert_eq!(made.kind, kind_of(seed));
@@ -139,10 +175,11 @@ mod tests {
             kinds.insert(made.kind);
             titles.extend(made.steps.into_iter().map(|step| step.title));
         }
-        assert_eq!(kinds.len(), CATALOG.kinds.len() + 1);
+        let custom = ["Thing", "ChangingThing"];
+        assert_eq!(kinds, CATALOG.kinds.iter().map(|one| &*one.kind).chain(custom).map(String::from).collect());
         let verbs = ["create", "update", "apply", "merge patch", "strategic patch", "JSON patch", "delete", "watch"];
         let others = ["apply status", "update resize", "eviction", "scale", "client-side apply", "the LimitRange"];
-        for title in verbs.into_iter().chain(others) {
+        for title in verbs.into_iter().chain(others).chain(["the CustomResourceDefinition", "delete the definition"]) {
             assert!(titles.contains(title), "{title}");
         }
     }

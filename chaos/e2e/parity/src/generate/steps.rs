@@ -15,7 +15,7 @@ use super::{
     odd::{self, pointers},
     policy,
     template::{sample, Extent},
-    Kind, CATALOG,
+    url_of, Kind, CATALOG,
 };
 use crate::program::Step;
 
@@ -28,6 +28,8 @@ const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
 /// The chance that a program has extra fields, and the number of bodies that show which fields its templates have.
 const EXTRAS_CHANCE: f64 = 0.7;
 const SAMPLES: usize = 8;
+/// The chance that a whole object is sent and returned as protobuf, which client-go does for built-in kinds.
+const PROTOBUF_CHANCE: f64 = 0.3;
 
 pub(super) struct Steps<'a> {
     random: StdRng,
@@ -60,6 +62,7 @@ impl<'a> Steps<'a> {
             has_deleted: false,
             replicas: 2,
         };
+        steps.last.extend(kind.dry_name.clone().zip(kind.dry_object().cloned()));
         if !kind.is_custom && steps.random.random_bool(EXTRAS_CHANCE) {
             steps.choose_target();
             let bodies = (0..SAMPLES).map(|_| steps.plain(Extent::Whole)).collect();
@@ -68,26 +71,34 @@ impl<'a> Steps<'a> {
         steps
     }
 
-    /// Waits until the kind is served, and notes where the watch starts.
-    pub fn first_list(&mut self) -> Step {
-        self.choose_target();
-        Step::new("the first list", "GET", &self.collection()).header("Save", "start /metadata/resourceVersion")
+    /// Goes on with another revision of the kind's definition.
+    pub fn follow(&mut self, kind: &'a Kind) {
+        self.kind = kind;
     }
 
-    pub fn make(&mut self, count: usize) -> Vec<Step> {
+    pub fn requests(&mut self, count: usize) -> Vec<Step> {
         let mut steps = Vec::new();
         while steps.len() < count {
             self.choose_target();
             steps.extend(self.next());
         }
-        // Objects without a namespace would slow down the later programs.
-        for name in self.last.keys().filter(|_| self.kind.is_global).cloned().collect::<Vec<_>>() {
+        steps
+    }
+
+    /// The last reads. Objects without a namespace and a program's own definition would slow down the later programs.
+    pub fn end(&mut self, owns_definition: bool) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let deletes = owns_definition || (self.kind.is_global && self.kind.dry_name.is_none());
+        for name in self.last.keys().filter(|_| deletes).cloned().collect::<Vec<_>>() {
             self.name = name;
             steps.extend([self.remove_finalizers(), Step::new("delete", "DELETE", &self.url())]);
         }
         steps.extend(self.kind.policies.iter().any(|kind| kind == "ResourceQuota").then(policy::read_usage));
         self.choose_target();
         steps.push(self.watch());
+        for (plural, definition) in self.kind.needs.iter().filter(|_| owns_definition) {
+            steps.push(Step::new("delete the definition", "DELETE", &url_of(plural, definition)));
+        }
         steps
     }
 
@@ -98,7 +109,7 @@ impl<'a> Steps<'a> {
     }
 
     fn next(&mut self) -> Vec<Step> {
-        if self.kind.dry_name.is_some() {
+        if self.kind.dry_name.is_some() && self.kind.dry_object().is_none() {
             return vec![self.dry_create()];
         }
         let choice = self.focus.request.make(&mut self.random);
@@ -195,7 +206,14 @@ impl<'a> Steps<'a> {
             4 => "&fieldValidation=Ignore",
             _ => "",
         };
-        Step::new(&title, method, &format!("{url}?fieldManager={manager}{force}{option}")).body(content_type, body)
+        let mut step = Step::new(&title, method, &format!("{url}?fieldManager={manager}{force}{option}"));
+        if content_type == "json" && !self.kind.is_custom && self.random.random_bool(PROTOBUF_CHANCE) {
+            step = step.header("Encode", "protobuf");
+        }
+        if self.kind.dry_name.is_some() {
+            step = dry(step);
+        }
+        step.body(content_type, body)
     }
 
     fn first_write(&mut self) -> Vec<Step> {
@@ -230,7 +248,7 @@ impl<'a> Steps<'a> {
         // Kubernetes would return it.
         odd::remove(&mut body, "/metadata/resourceVersion");
         let (title, method, content_type) = self.pick(&[("create", "POST", "json"), ("apply", "PATCH", APPLY)]);
-        dry(self.write(title, method, "", content_type, body))
+        self.write(title, method, "", content_type, body)
     }
 
     /// What `kubectl apply` creates without `--server-side`.
@@ -323,14 +341,18 @@ impl<'a> Steps<'a> {
     }
 
     fn delete(&mut self) -> Step {
-        self.deleted.insert(self.name.clone());
-        self.has_deleted = true;
         let options = json!({"any": [
             {},
             {"propagationPolicy": {"any": ["Foreground", "Orphan", "Background"]}, "gracePeriodSeconds": {"any": [0, 0, 5]}},
             {"any": [{"orphanDependents!": {"any": [true, false]}}, {"dryRun!": ["All"]}, {"preconditions!": {"uid!": "x"}}]},
         ]});
-        let options = sample(&mut self.random, &options, Extent::Whole);
+        let mut options = sample(&mut self.random, &options, Extent::Whole);
+        if self.kind.dry_name.is_some() {
+            options["dryRun"] = json!(["All"]);
+        } else {
+            self.deleted.insert(self.name.clone());
+            self.has_deleted = true;
+        }
         match self.random.random_range(0..8) {
             0 => Step::new("delete all", "DELETE", &format!("{}?{}", self.collection(), self.selector())),
             _ => Step::new("delete", "DELETE", &self.url()),

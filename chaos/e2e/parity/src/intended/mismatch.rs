@@ -35,6 +35,8 @@ pub(crate) struct Mismatch<'a> {
     pub theirs: &'a Value,
     /// The object as kube-apiserver last returned it.
     pub before: &'a Value,
+    /// The CustomResourceDefinition, once the program has changed it.
+    pub definition: &'a Value,
     pub differences: &'a [Difference],
 }
 
@@ -104,8 +106,10 @@ impl Mismatch<'_> {
         self.codes.1 == 422 && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause))
     }
 
-    pub(super) fn deletes_namespace_in_foreground(&self) -> bool {
-        self.codes.1 == 202 && meta::kind(self.theirs) == "Namespace" && self.is_only_in(&["/body/metadata/finalizers"])
+    pub(super) fn follows_deletion_policy(&self) -> bool {
+        matches!((meta::kind(self.theirs), self.codes.1), ("Namespace", 202) | ("CustomResourceDefinition", 200 | 202))
+            && self.step.title == "delete"
+            && self.is_only_in(&["/body/metadata/finalizers"])
     }
 
     pub(super) fn owns_empty_lifecycle(&self) -> bool {
@@ -118,13 +122,20 @@ impl Mismatch<'_> {
 
     pub(super) fn repeats_schema(&self) -> bool {
         let repeats = |at: &String| at.contains(TWICE) && at.contains("/openAPIV3Schema");
-        pointers(&self.step.body).iter().any(repeats)
+        let is_of_schema = |one: &Difference| {
+            one.at.contains("/openAPIV3Schema")
+                || ["/headers", "/body/details/causes"].iter().any(|at| one.at.starts_with(at))
+        };
+        // The merged schema may be valid where the other is not, and a strict request is refused only by us.
+        let is_verdict =
+            self.codes.0 != self.codes.1 && [self.codes.0, self.codes.1].iter().any(|code| [400, 422].contains(code));
+        pointers(&self.step.body).iter().any(repeats) && (is_verdict || self.differences.iter().all(is_of_schema))
     }
 
     pub(super) fn creates_by_status(&self) -> bool {
         let spec = &self.theirs["spec"];
         let has_address = meta::kind(self.theirs) == "Service" && !spec["clusterIP"].is_null();
-        matches!(self.codes, (404, 201 | 400 | 422 | 500))
+        matches!(self.codes, (404, 201 | 400 | 409 | 422 | 500))
             && self.writes_status()
             && ["services", "validatingadmissionpolicies"].contains(&text(&self.ours["details"]["kind"]))
             && !has_address
@@ -186,7 +197,7 @@ impl Mismatch<'_> {
         let is_unknown =
             |header: &Option<Value>| header.as_ref().is_some_and(|one| text(one).contains("unknown field"));
         self.step.title == "strategic patch"
-            && self.step.line.contains("/resourceslices/")
+            && ["/resourceslices/", "/customresourcedefinitions/"].iter().any(|kind| self.step.line.contains(kind))
             && self.differences.iter().all(|one| is_unknown(&one.ours) && is_unknown(&one.theirs))
     }
 
@@ -194,15 +205,34 @@ impl Mismatch<'_> {
         self.internal_error().contains("returned invalid metadata")
     }
 
-    pub(super) fn has_stored_duplicates(&self) -> bool {
+    pub(super) fn has_unfit_object(&self) -> bool {
         let message = self.internal_error();
-        ["duplicate entries", "omits all key"].iter().any(|words| message.contains(words))
-            && !message.contains("typed patch object")
+        let faults =
+            ["duplicate entries", "omits all key", "associative list", ": expected ", "not declared in schema"];
+        faults.iter().any(|fault| message.contains(fault)) && !message.contains("typed patch object")
+    }
+
+    pub(super) fn has_removed_version(&self) -> bool {
+        let version = self.internal_error().split_once("to an invalid group/version: ").map(|(_, version)| version);
+        meta::managed_fields(self.before).iter().any(|entry| entry["apiVersion"].as_str() == version)
+    }
+
+    pub(super) fn spares_unserved_version(&self) -> bool {
+        let mut versions = self.definition["spec"]["versions"].as_array().into_iter().flatten();
+        let Some(unserved) = versions.find(|version| version["served"] == false) else { return false };
+        let is_in_it = |entry: &Value| text(&entry["apiVersion"]).ends_with(text(&unserved["name"]));
+        self.writes_status()
+            && meta::managed_fields(self.before).iter().any(is_in_it)
+            && (self.codes.1 == 409 || self.is_only_in(&[OWNERS]))
     }
 
     pub(super) fn is_untracked(&self) -> bool {
         let owners = self.ours["metadata"]["managedFields"].to_string();
-        let lacks_key = owners.contains("\"i:") || owners.contains(":null}\"");
+        // A status that the write discards has no owner.
+        let mut conditions = self.step.body["status"]["conditions"].as_array().into_iter().flatten();
+        let lacks_key = owners.contains("\"i:")
+            || owners.contains(":null}\"")
+            || conditions.any(|one| text(&one["type"]).is_empty());
         (lacks_key || is_custom(self.theirs))
             && meta::managed_fields(self.theirs) == meta::managed_fields(self.before)
             && self.is_only_in(&[OWNERS])
@@ -238,9 +268,9 @@ impl Mismatch<'_> {
         self.step.line.contains("dryRun") && text(&self.ours["message"]).contains("port is not in the valid range")
     }
 
-    pub(super) fn lists_capacities(&self) -> bool {
+    pub(super) fn corrects_table(&self) -> bool {
         self.step.title == "table"
-            && self.step.line.contains("/csistoragecapacities")
+            && ["/csistoragecapacities", "/ipaddresses"].iter().any(|kind| self.step.line.contains(kind))
             && self.is_only_in(&["/body/columnDefinitions", "/body/rows"])
     }
 

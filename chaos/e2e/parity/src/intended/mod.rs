@@ -38,8 +38,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.hides_traffic_policy(), EXTERNAL),
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
     (|m| m.omits_annotations(), "PartialObjectMetadata has the same annotations as the whole object."),
-    (|m| m.deletes_namespace_in_foreground(),
-        "`orphanDependents: false` means background deletion also for a namespace."),
+    (|m| m.follows_deletion_policy(), "Namespaces and CRDs follow the same propagation policies as other kinds."),
     (|m| m.owns_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
     (|m| m.repeats_schema(),
@@ -57,8 +56,11 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.names_map_key(), WORDING),
     (|m| m.converts_without_metadata(),
         "An apply does not fail because it sends a conversion webhook an object with missing or null metadata."),
-    (|m| m.has_stored_duplicates(),
-        "An apply does not fail because the stored object has list items with a duplicate or missing key."),
+    (|m| m.has_unfit_object(),
+        "An apply does not fail because the stored object has list items with a duplicate or missing key, or does not fit \
+         the schema of a manager's version."),
+    (|m| m.has_removed_version() || m.spares_unserved_version(),
+        "A manager whose API version is no longer served does not make an apply fail, nor lose fields to a write to `status`."),
     (|m| m.is_untracked(),
         "Managers are also tracked if a list item lacks its key, or a custom object has an invalid part that is discarded."),
     (|m| m.counts_idle_update(),
@@ -70,7 +72,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.gives_headless_a_selector(),
         "A headless Service can get a selector without also getting a new `ipFamilyPolicy`."),
     (|m| m.checks_port_in_dry_run(), "A dry run also refuses a node port that is out of range."),
-    (|m| m.lists_capacities(), "A table of CSIStorageCapacities shows their classes and capacities."),
+    (|m| m.corrects_table(),
+        "A table of CSIStorageCapacities shows their classes and capacities, and one of IPAddresses has no extra cell."),
     (|m| m.is_malformed_conflict(), "An apply that is malformed and also conflicts gets a 400, not a 409."),
 ];
 
