@@ -82,6 +82,7 @@ pub fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
         fields.retain(|name, value| match value {
             Value::Object(map) => !map.is_empty(),
             Value::Array(list) => !list.is_empty() || name == "managedFields",
+            Value::Number(number) => name != "generation" || number.as_i64() != Some(0),
             other => *other != "",
         });
     }

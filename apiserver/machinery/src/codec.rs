@@ -67,9 +67,7 @@ pub fn media_type(content_type: &str) -> &str {
 /// # Errors
 /// 400 for a body that is not of that form or no object, 413 over the bound, 415 for another content type.
 pub fn decode(content_type: &str, body: &[u8], default: Option<&GroupVersionKind>) -> ApiResult<Decoded> {
-    if body.len() > BODY_BYTES_MAX {
-        return Err(ApiStatus::too_large(&format!("limit is {BODY_BYTES_MAX}")));
-    }
+    let body = bounded(body)?;
     let mut decoded = match media_type(content_type) {
         "" | JSON => json::decode(body, default.is_some_and(|gvk| Facts::global().by_gvk(gvk).is_some()))?,
         YAML => decode_yaml(body)?,
@@ -107,10 +105,22 @@ pub fn default_gvk(object: &mut Value, default: &GroupVersionKind) -> ApiResult<
 /// # Errors
 /// 400 for malformed input, 413 over the bound.
 pub fn decode_json(body: &[u8]) -> ApiResult<Decoded> {
+    json::decode(bounded(body)?, false)
+}
+
+/// Decodes a JSON patch for a kind. The duplicate fields in its values are read like those in an object of that kind.
+///
+/// # Errors
+/// As [`decode_json`].
+pub fn decode_json_patch(body: &[u8], gvk: &GroupVersionKind) -> ApiResult<Decoded> {
+    json::decode(bounded(body)?, Facts::global().by_gvk(gvk).is_some())
+}
+
+fn bounded(body: &[u8]) -> ApiResult<&[u8]> {
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiStatus::too_large(&format!("limit is {BODY_BYTES_MAX}")));
     }
-    json::decode(body, false)
+    Ok(body)
 }
 
 /// Decodes YAML (or JSON), the body of an apply patch.
@@ -118,9 +128,7 @@ pub fn decode_json(body: &[u8]) -> ApiResult<Decoded> {
 /// # Errors
 /// 400 for malformed input, 413 over the bound.
 pub fn decode_yaml(body: &[u8]) -> ApiResult<Decoded> {
-    if body.len() > BODY_BYTES_MAX {
-        return Err(ApiStatus::too_large(&format!("limit is {BODY_BYTES_MAX}")));
-    }
+    let body = bounded(body)?;
     // JSON is the common case, and faster to read as such. Only the YAML reader knows the lines of duplicates.
     if body.trim_ascii_start().starts_with(b"{") {
         if let Some(decoded) = json::decode_as_yaml(body).ok().filter(|decoded| decoded.duplicates.is_empty()) {

@@ -162,6 +162,7 @@ impl Decoder {
             Shape::Time => return time(raw, false),
             Shape::MicroTime => return time(raw, true),
             Shape::Duration => Value::from(duration::text(one_int(raw, 1)?)),
+            Shape::Quantity if raw.bytes()?.is_empty() => zero(shape),
             Shape::Quantity => Value::from(one_text(raw, 1)?),
             Shape::IntOrString => int_or_string(raw)?,
             Shape::Raw | Shape::Fields | Shape::Any => return self.embedded(raw, depth),

@@ -71,8 +71,11 @@ impl Patch {
             causes.required(&Path::new("fieldManager"), "is required for apply patch");
         }
         options::invalid_if_any("PatchOptions", causes)?;
-        let mut decoded =
-            if kind == PatchKind::Apply { codec::decode(codec::YAML, body, None)? } else { codec::decode_json(body)? };
+        let mut decoded = match kind {
+            PatchKind::Apply => codec::decode(codec::YAML, body, None)?,
+            PatchKind::Json => codec::decode_json_patch(body, schema.gvk())?,
+            PatchKind::Merge | PatchKind::Strategic => codec::decode_json(body)?,
+        };
         let fits = if kind == PatchKind::Json { decoded.object.is_array() } else { decoded.object.is_object() };
         if !fits {
             return Err(ApiStatus::bad_request("the patch does not match its content type"));

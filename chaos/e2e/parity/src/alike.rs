@@ -122,6 +122,9 @@ fn events(answer: &Answer) -> Option<Vec<Value>> {
         for key in ["deletionTimestamp", "deletionGracePeriodSeconds", "generation"] {
             meta::set(&mut event["object"], key, Value::Null);
         }
+        if meta::finalizers(&event["object"]).iter().all(|name| ["orphan", "foregroundDeletion"].contains(name)) {
+            meta::set(&mut event["object"], "finalizers", Value::Null);
+        }
     }
     Some(events)
 }
