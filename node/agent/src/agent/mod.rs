@@ -30,7 +30,7 @@ use crate::{
     logs, metrics,
     objects::Objects,
     options::NodeOptions,
-    pod::{add_mounts, add_second_family, asks_for, lock, status, with_given, Failure},
+    pod::{add_mounts, add_second_family, allocated, lock, status, Failure},
     probes::Probes,
     runtime::{ContainerState, Runtime, SandboxState},
     shutdown::Shutdown,
@@ -123,6 +123,13 @@ impl Shared {
         self.state().pods.values().cloned().collect()
     }
 
+    /// The pod with the resources that it has here, which differ from its spec while a resize is not granted.
+    pub(crate) fn allocated(&self, pod: &Arc<Pod>) -> Arc<Pod> {
+        let Some(worker) = self.state().workers.get(pod.uid()).cloned() else { return pod.clone() };
+        let memory = lock(&worker.memory);
+        allocated(pod.clone(), memory.allocation.as_ref())
+    }
+
     pub fn sandboxes_of(&self, uid: &str) -> Vec<SandboxState> {
         self.state().sandboxes.as_ref().and_then(|s| s.get(uid).cloned()).unwrap_or_default()
     }
@@ -191,13 +198,7 @@ impl Shared {
             if !known && !memory.as_ref().is_some_and(|memory| memory.admitted) {
                 return None;
             }
-            // The allocated resources count, not the requested ones.
-            match memory.as_ref().and_then(|memory| memory.allocation.as_ref()) {
-                Some(allocation) if !asks_for(&pod, &allocation.given) => {
-                    Some(Arc::new(with_given(&pod, &allocation.given)))
-                }
-                _ => Some(pod),
-            }
+            Some(allocated(pod, memory.as_ref().and_then(|memory| memory.allocation.as_ref())))
         });
         AdmitContext {
             others: others.collect(),

@@ -125,7 +125,9 @@ fn state(view: &View, container: &Container, newest: &ContainerState) -> ApiStat
 /// The state of a container that was never started, or is being started for the first time.
 fn not_started(view: &View, container: &Container) -> ApiState {
     let usual = if view.inits().is_empty() { "ContainerCreating" } else { "PodInitializing" };
-    match view.memory(&container.name).and_then(|m| m.start_error.clone()) {
+    // No start is retried in a deleted pod, so a kubelet no longer shows why the last one failed.
+    let memory = view.memory(&container.name).filter(|_| view.pod.metadata.deletion_timestamp.is_none());
+    match memory.and_then(|m| m.start_error.clone()) {
         Some((reason, message)) if reason == "ContainerCreating" => waiting(usual, Some(message)),
         Some((reason, message)) => waiting(&reason, Some(message)),
         None => waiting(usual, view.memory.sandbox_error.clone()),

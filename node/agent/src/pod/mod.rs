@@ -16,7 +16,7 @@ pub use container::{described, logged_run};
 pub use ending::Ending;
 pub use memory::{backoff_s, lock, pause_s, ContainerMemory, Failure, PodMemory, ProbeState};
 pub use plan::{grace_s, plan, Action, Plan};
-pub(crate) use resize::asks_for;
+pub(crate) use resize::{allocated, asks_for};
 pub use resize::{asked, with_given, Allocation, Refusal};
 pub use spec::{container, ephemerals, own_grace_s, target};
 pub use status::status;

@@ -1,7 +1,7 @@
 //! In-place resize of a running pod. What counts on a node is what it has allocated to a pod, not what the
 //! pod's spec requests: that is allocated once there is room. Pure.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::{
     api::core::v1::{Container, Pod, ResourceRequirements},
@@ -115,6 +115,14 @@ pub fn with_given(pod: &Pod, given: &BTreeMap<String, ResourceRequirements>) -> 
         }
     }
     pod
+}
+
+/// As [`with_given`], but without a copy if the pod has what it asks for, or no allocation yet.
+pub(crate) fn allocated(pod: Arc<Pod>, allocation: Option<&Allocation>) -> Arc<Pod> {
+    match allocation {
+        Some(allocation) if !asks_for(&pod, &allocation.given) => Arc::new(with_given(&pod, &allocation.given)),
+        _ => pod,
+    }
 }
 
 /// The step for a running container whose resources differ from the resources that it should have.

@@ -1,10 +1,10 @@
-//! Keeps the files of running pods as their sources are: ConfigMaps, Secrets, tokens, labels and annotations.
+//! Keeps the files of running pods as their sources are: ConfigMaps, Secrets, tokens, metadata and resources.
 //! The same turn completes their checkpoints, and publishes their volumes.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use keelstone_client::Object;
 use keelstone_env::{follow_files, Env, TlsFiles};
 use tokio::{sync::watch, time::Instant};
@@ -13,13 +13,19 @@ use crate::{
     agent::Shared,
     constants::{ROTATION_REFRESH_S, ROTATION_WATCH_S, VOLUME_REFRESHES_MAX, VOLUME_REFRESH_S},
     materials::{self, MaterialError},
+    pod::asked,
     runtime::ContainerState,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Labels and annotations, which may be in files.
-type Notes = (Option<BTreeMap<String, String>>, Option<BTreeMap<String, String>>);
+/// What files can show of a pod, and can change.
+#[derive(PartialEq)]
+struct Notes {
+    labels: Option<BTreeMap<String, String>>,
+    annotations: Option<BTreeMap<String, String>>,
+    resources: BTreeMap<String, ResourceRequirements>,
+}
 
 /// When a pod's files are refreshed next, and with which notes they were written.
 struct Due {
@@ -28,7 +34,7 @@ struct Due {
 }
 
 fn notes(pod: &Pod) -> Notes {
-    (pod.metadata.labels.clone(), pod.metadata.annotations.clone())
+    Notes { labels: pod.metadata.labels.clone(), annotations: pod.metadata.annotations.clone(), resources: asked(pod) }
 }
 
 fn runs(shared: &Shared, pod: &Pod) -> bool {
@@ -76,14 +82,14 @@ pub async fn refresh_forever(shared: Arc<Shared>) {
         known.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));
         let mut due = Vec::new();
         for pod in pods {
-            let last = known.get(pod.uid());
-            if last.is_some_and(|last| now < last.at && last.notes == notes(&pod)) {
+            let (last, notes) = (known.get(pod.uid()), notes(&shared.allocated(&pod)));
+            if last.is_some_and(|last| now < last.at && last.notes == notes) {
                 continue;
             }
             // Not all at once: each pod's turn comes at a moment of its own.
             let spread_ms = shared.env.random().below(VOLUME_REFRESH_S * 1_000 / 4);
             let at = now + Duration::from_secs(VOLUME_REFRESH_S) - Duration::from_millis(spread_ms);
-            known.insert(pod.uid().to_owned(), Due { at, notes: notes(&pod) });
+            known.insert(pod.uid().to_owned(), Due { at, notes });
             due.push(pod);
         }
         let shared = &shared;
@@ -98,7 +104,7 @@ async fn refresh(shared: &Shared, pod: Arc<Pod>) {
     }
     let sandboxes = shared.sandboxes_of(pod.uid());
     let addresses = shared.addresses_of(sandboxes.iter().find(|s| s.ready));
-    for failure in shared.volumes.refresh(&pod, &addresses).await {
+    for failure in shared.volumes.refresh(&shared.allocated(&pod), &addresses).await {
         match failure {
             // The API does not answer now: the files stay as they are.
             MaterialError::Api(error) => tracing::debug!(pod = %pod.key(), %error, "volumes not refreshed"),

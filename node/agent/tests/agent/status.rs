@@ -10,7 +10,7 @@ use keelstone_client::{Body, Client, Transport, TransportError};
 use serde_json::{json, Value};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{drivers, fake::FakeApi, may_mount, plain, Env, World, NODE};
+use super::{drivers, fake::FakeApi, may_mount, outage::Process, plain, Duration, Env, World, NODE};
 
 fn conditions(status: &Value, field: &str) -> Vec<Value> {
     status["conditions"].as_array().into_iter().flatten().map(|condition| condition[field].clone()).collect()
@@ -85,6 +85,29 @@ async fn a_resize_of_the_whole_pod_is_allocated_or_refused() {
     world.event("ResizeCompleted: Pod resize completed: ").await;
     world.until("resized", || world.status("web")["resources"] == cpu("2")).await;
     assert_eq!(world.status("web")["allocatedResources"], json!({"cpu": "2"}));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_shows_a_resize_at_once_but_only_if_it_is_allocated() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let agent = Process::start(&world).await;
+    let cpu = |amount: &str| json!({"requests": {"cpu": amount}});
+    let mut spec = plain();
+    let field = json!({"containerName": spec["containers"][0]["name"], "resource": "requests.cpu", "divisor": "1m"});
+    spec["volumes"] = json!([{"name": "v", "downwardAPI": {"items": [{"path": "cpu", "resourceFieldRef": field}]}}]);
+    spec["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": "/v"}]);
+    spec["containers"][0]["resources"] = cpu("100m");
+    world.pod("web", spec);
+    world.phase("web", "Running").await;
+    let file = agent.last_spec().mounts[0].host_path.join("cpu");
+    for (asked, wait_s, shown) in [("100m", 3, "100"), ("200m", 3, "200"), ("1000", 60, "200")] {
+        world.edit("pods", "default", "web", |pod| pod["spec"]["containers"][0]["resources"] = cpu(asked));
+        tokio::time::sleep(Duration::from_secs(wait_s)).await;
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), shown, "{asked}");
+    }
 }
 
 #[tokio::test]

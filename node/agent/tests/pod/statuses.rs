@@ -194,6 +194,17 @@ fn a_start_that_failed_is_told_as_waiting() {
 }
 
 #[test]
+fn a_deleted_pod_no_longer_tells_why_an_init_container_did_not_start() {
+    let mut m = Machine::new(pod(json!({"initContainers": [{"name": "i"}], "containers": [{"name": "a"}]})));
+    m.round();
+    let error = Some(("CreateContainerConfigError".to_owned(), "no such key".to_owned()));
+    m.memory.containers.insert("i".into(), ContainerMemory { start_error: error, ..ContainerMemory::default() });
+    m.pod.metadata.deletion_timestamp = serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
+    let waiting = of(&m).init_container_statuses.unwrap()[0].state.clone().unwrap().waiting.unwrap();
+    assert_eq!((waiting.reason.as_deref(), waiting.message), (Some("PodInitializing"), None));
+}
+
+#[test]
 fn the_end_of_the_run_before_stays_told_when_the_runtime_forgets_it() {
     let mut m = Machine::new(pod(json!({"containers": [{"name": "a"}]})));
     assert!(m.settle(ROUNDS));
