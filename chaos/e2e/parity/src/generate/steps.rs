@@ -131,7 +131,8 @@ impl<'a> Steps<'a> {
             (10..=17, _) if !self.kind.is_custom => self.strategic_patch(""),
             (18..=24, _) => self.json_patch(),
             (25..=32, _) => return self.update(""),
-            (33..=54, _) if subresource == "scale" => self.scale(),
+            // The response does not show the object's managers, which later steps are judged by.
+            (33..=54, _) if subresource == "scale" => return vec![self.scale(), Step::new("get", "GET", &self.url())],
             (33..=37, _) => self.merge_patch(subresource),
             (38..=40, _) if !self.kind.is_custom => self.strategic_patch(subresource),
             (41..=45, _) => return self.update(subresource),

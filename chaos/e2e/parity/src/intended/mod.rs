@@ -62,7 +62,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.has_removed_version() || m.spares_unserved_version(),
         "A manager whose API version is no longer served does not make an apply fail, nor lose fields to a write to `status`."),
     (|m| m.is_untracked(),
-        "Managers are also tracked if a list item lacks its key, or a custom object has an invalid part that is discarded."),
+        "Managers are also tracked if a list item lacks its key, or a part of a custom object does not fit its schema."),
     (|m| m.counts_idle_update(),
         "An update that leaves the stored object unchanged does not increment `generation`."),
     (|m| m.loses_metrics(),
