@@ -196,7 +196,7 @@ impl Mismatch<'_> {
     pub(super) fn names_map_key(&self) -> bool {
         let is_unknown =
             |header: &Option<Value>| header.as_ref().is_some_and(|one| text(one).contains("unknown field"));
-        self.step.title == "strategic patch"
+        self.step.title.starts_with("strategic patch")
             && ["/resourceslices/", "/customresourcedefinitions/"].iter().any(|kind| self.step.line.contains(kind))
             && self.differences.iter().all(|one| is_unknown(&one.ours) && is_unknown(&one.theirs))
     }
