@@ -42,6 +42,8 @@ pub const WRITES_IN_FLIGHT_MAX: usize = 200;
 /// default schemas and levels are reconciled.
 pub const FLOW_CHANGES_PAUSE: Duration = Duration::from_millis(100);
 pub const FLOW_UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// The field manager of a FlowSchema's condition `Dangling`, as in Kubernetes.
+pub const FLOW_STATUS_MANAGER: &str = "api-priority-and-fairness-config-consumer-v1";
 /// How long a request waits for its seats; then it is a 429.
 pub const QUEUE_WAIT_MAX: Duration = Duration::from_secs(REQUEST_TIMEOUT.as_secs() / 4);
 /// The part of its level's own seats that one request may take.

@@ -17,14 +17,12 @@ use super::{
 };
 use crate::{
     bootstrap::ApiCaller,
-    constants::{FLOW_CHANGES_PAUSE, FLOW_UPKEEP_INTERVAL},
+    constants::{FLOW_CHANGES_PAUSE, FLOW_STATUS_MANAGER, FLOW_UPKEEP_INTERVAL},
     local::LocalService,
     state::State,
 };
 
 const DANGLING: &str = "Dangling";
-/// Kubernetes' manager of that condition.
-const MANAGER: &str = "api-priority-and-fairness-config-consumer-v1";
 
 /// The objects of one kind as the watch cache has them.
 #[derive(Default)]
@@ -99,7 +97,7 @@ async fn update_condition(state: &State, caller: &ApiCaller, schema: &Value) {
         "metadata": {"name": name, "resourceVersion": meta::resource_version(schema)},
         "status": {"conditions": [condition]},
     });
-    match caller.apply(&format!("{}/status", path(SCHEMAS, name)), MANAGER, &configuration).await {
+    match caller.apply(&format!("{}/status", path(SCHEMAS, name)), FLOW_STATUS_MANAGER, &configuration).await {
         // Another master was faster, or the next round does it.
         Err(error) if !error.is_conflict() && !error.is_not_found() => {
             tracing::info!(flow_schema = name, %error, "failed to update the status of a flow schema; will retry");

@@ -96,6 +96,21 @@ async fn an_operator_gives_a_user_a_level_of_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn other_conditions_of_a_schema_stay() {
+    let server = Server(TestServer::start().await);
+    let mut own = schema("own", "ann", "own");
+    server.create("flowschemas", own.clone()).await;
+    own["status"] = json!({"conditions": [{"type": "Other", "status": "True"}]});
+    let (code, ..) = server.send(admin(), Method::PUT, &format!("{FLOW}/flowschemas/own/status"), &own).await;
+    assert_eq!(code, 200);
+    sleep(MOMENT).await;
+    let (_, own) = server.get("flowschemas/own").await;
+    let types: Vec<_> = own["status"]["conditions"].as_array().unwrap().iter().map(|one| &one["type"]).collect();
+    assert_eq!(types, ["Other", "Dangling"]);
+    server.0.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_every_cluster_has_comes_back() {
     let server = Server(TestServer::start().await);
     for lost in ["flowschemas/exempt", "flowschemas/global-default", "prioritylevelconfigurations/system"] {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{future::try_join_all, StreamExt};
 use http_body_util::Full;
 use keelstone_access::User;
-use keelstone_apiserver::{ApiServer, ApiServerConfig, LocalService, RunningApiServer};
+use keelstone_apiserver::{constants::FLOW_STATUS_MANAGER, ApiServer, ApiServerConfig, LocalService, RunningApiServer};
 use keelstone_client::{Client, InProcess};
 use keelstone_engine::MemEngine;
 use keelstone_env::{Env, ServerTls};
@@ -138,7 +138,9 @@ pub fn is_hidden(object: &Value) -> bool {
 fn is_built_in(object: &Value) -> bool {
     match meta::managed_fields(object) {
         [] => meta::namespace(object) == "kube-system",
-        entries => entries.iter().all(|entry| entry["manager"] == "kube-apiserver"),
+        entries => {
+            entries.iter().all(|entry| entry["manager"] == "kube-apiserver" || entry["manager"] == FLOW_STATUS_MANAGER)
+        }
     }
 }
 
@@ -147,4 +149,31 @@ fn object_key(stored: &str) -> Option<String> {
     let (group, rest) = stored.strip_prefix(ROOT)?.split_once('/')?;
     let (plural, name) = rest.split_once('/')?;
     Some(key(&if group == "core" { plural.to_owned() } else { format!("{plural}.{group}") }, "", name))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use keelstone_etcd_api::pb::RangeRequest;
+    use keelstone_storage::testing::MemoryKv;
+
+    use super::*;
+
+    /// Such an object would be in some recordings and not in others, which looks like a fault of the operator.
+    #[tokio::test(start_paused = true)]
+    async fn all_that_the_api_server_writes_after_its_start_is_hidden() {
+        let (kv, key) = (MemoryKv::new(), Ca::new().unwrap().issue(["127.0.0.1"]).unwrap().key);
+        let server = ApiServer::start(Env::os(), ApiServerConfig::new("test", &key), kv.clone()).await.unwrap();
+        while !server.is_ready().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        tokio::time::sleep(Duration::from_secs(90)).await;
+        let all = RangeRequest { key: ROOT.into(), range_end: vec![0].into(), ..Default::default() };
+        let stored = kv.range(all).await.unwrap().kvs;
+        let objects: Vec<_> = stored.iter().filter_map(|stored| decode_stored(&stored.value).ok()).collect();
+        assert!(objects.iter().any(|object| object["status"]["conditions"][0]["type"] == "Dangling"));
+        let shown: Vec<_> = objects.iter().filter(|object| !is_hidden(object)).map(meta::name).collect();
+        assert_eq!(shown, [""; 0]);
+    }
 }
