@@ -35,15 +35,24 @@ pub struct Certificate {
     pub(crate) key_id: Vec<u8>,
 }
 
-/// Each block of a PEM text. Text between the blocks is passed over.
+/// Each block of a PEM text. As in Go, malformed blocks and the text between blocks are skipped.
 pub fn certificates(text: &[u8]) -> Vec<Result<Certificate, CertificateError>> {
-    let blocks = pem::parse_many(text).unwrap_or_default();
     let read = |block: &Pem| match block.tag() {
         LABEL if block.headers().iter().next().is_some() => Err(CertificateError::Headers),
         LABEL => Certificate::from_der(block.contents()),
         other => Err(CertificateError::Label(other.to_owned())),
     };
-    blocks.iter().map(read).collect()
+    blocks(text).iter().map(read).collect()
+}
+
+/// The well-formed blocks of a PEM text.
+pub(crate) fn blocks(text: &[u8]) -> Vec<Pem> {
+    const BEGIN: &str = "-----BEGIN ";
+    String::from_utf8_lossy(text)
+        .split(BEGIN)
+        .skip(1)
+        .filter_map(|rest| pem::parse([BEGIN, rest].concat()).ok())
+        .collect()
 }
 
 pub(crate) fn to_pem(der: &[u8]) -> String {
@@ -107,7 +116,8 @@ mod tests {
         };
         let (authority, leaf) = (made(IsCa::Ca(BasicConstraints::Unconstrained)), made(IsCa::NoCa));
         let key = KeyPair::generate().unwrap().serialize_pem();
-        let found = certificates(format!("text\n{authority}\n{leaf}{key}").as_bytes());
+        let malformed = "-----BEGIN CERTIFICATE-----\n?\n-----END CERTIFICATE-----\n-----BEGIN CERTIFICATE-----\n";
+        let found = certificates(format!("text\n{authority}\n{malformed}{leaf}{key}").as_bytes());
         assert!(found[0].as_ref().unwrap().is_authority && !found[1].as_ref().unwrap().is_authority);
         assert_eq!(found[2], Err(CertificateError::Label("PRIVATE KEY".into())));
         assert_eq!(certificates(b"nothing"), []);

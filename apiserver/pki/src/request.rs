@@ -33,7 +33,7 @@ impl Request {
     /// # Errors
     /// The reason why the request is invalid.
     pub fn from_pem(text: &[u8]) -> Result<Self, RequestError> {
-        let blocks = pem::parse_many(text).unwrap_or_default();
+        let blocks = crate::certificate::blocks(text);
         let block = blocks.first().filter(|block| block.tag() == LABEL).ok_or(RequestError::NoRequest)?;
         Self::from_der(block.contents())
     }

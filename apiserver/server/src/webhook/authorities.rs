@@ -1,4 +1,4 @@
-//! The certificate authorities that this machine trusts.
+//! The CAs that this machine or a `caBundle` trusts.
 
 use std::path::Path;
 
@@ -21,12 +21,13 @@ pub async fn of_this_machine(env: &Env) -> String {
     let read = env.offload(move || {
         let disk = world.disk();
         let text = FILES.iter().find_map(|file| String::from_utf8(disk.read(Path::new(file)).ok()?).ok());
-        let text = text.unwrap_or_default();
-        let is_usable = |one: &&str| {
-            let tls = ClientTls { ca: (*one).to_owned(), ..ClientTls::default() };
-            one.contains(END) && world.tls().client(&tls).is_ok()
-        };
-        text.split_inclusive(END).filter(is_usable).collect::<String>()
+        usable(&world, &text.unwrap_or_default())
     });
     read.await
+}
+
+/// The CAs of a bundle that can be used. Like Go, it skips the others.
+pub(super) fn usable(env: &Env, bundle: &str) -> String {
+    let is_usable = |one: &&str| env.tls().client(&ClientTls { ca: (*one).to_owned(), ..ClientTls::default() }).is_ok();
+    bundle.split_inclusive(END).filter(|one| one.contains(END)).filter(is_usable).collect()
 }

@@ -100,7 +100,12 @@ impl Target {
     /// # Errors
     /// The reason if there are none.
     pub async fn trusted(&self, env: &Env) -> Result<String, String> {
-        let ca = if self.ca.is_empty() { authorities::of_this_machine(env).await } else { self.ca.clone() };
+        if !self.ca.is_empty() {
+            // Without a usable CA, the TLS client names the cause.
+            let usable = authorities::usable(env, &self.ca);
+            return Ok(if usable.is_empty() { self.ca.clone() } else { usable });
+        }
+        let ca = authorities::of_this_machine(env).await;
         if ca.is_empty() {
             return Err("x509: certificate signed by unknown authority".into());
         }

@@ -202,6 +202,17 @@ async fn a_webhook_refuses_what_it_is_asked_about_and_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_malformed_ca_does_not_disable_the_others_in_its_bundle() {
+    let mut world = World::new().await;
+    let base64 = base64::engine::general_purpose::STANDARD;
+    let malformed = b"-----BEGIN CERTIFICATE-----\n?\n-----END CERTIFICATE-----\n".to_vec();
+    world.ca = base64.encode([malformed, base64.decode(&world.ca).unwrap()].concat());
+    world.configure("validating", "deny", "/deny", &["configmaps"], &[]).await;
+    let (code, status, _) = world.send("POST", MAPS, &map("new")).await;
+    assert_eq!(code, 403, "{status}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn nobody_is_asked_about_configurations_of_webhooks() {
     let world = World::new().await;
     world.configure("validating", "all", "/deny", &["*/*"], &[]).await;
