@@ -13,28 +13,40 @@ use crate::{
     agent::Shared,
     constants::{ROTATION_REFRESH_S, ROTATION_WATCH_S, VOLUME_REFRESHES_MAX, VOLUME_REFRESH_S},
     materials::{self, MaterialError},
-    pod::asked,
+    pod::{asked, asks_for},
     runtime::ContainerState,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What files can show of a pod, and can change.
-#[derive(PartialEq)]
 struct Notes {
     labels: Option<BTreeMap<String, String>>,
     annotations: Option<BTreeMap<String, String>>,
     resources: BTreeMap<String, ResourceRequirements>,
 }
 
+impl Notes {
+    fn of(pod: &Pod) -> Self {
+        Self {
+            labels: pod.metadata.labels.clone(),
+            annotations: pod.metadata.annotations.clone(),
+            resources: asked(pod),
+        }
+    }
+
+    /// Copies nothing, because it runs for each pod every second.
+    fn are_of(&self, pod: &Pod) -> bool {
+        self.labels == pod.metadata.labels
+            && self.annotations == pod.metadata.annotations
+            && asks_for(pod, &self.resources)
+    }
+}
+
 /// When a pod's files are refreshed next, and with which notes they were written.
 struct Due {
     at: Instant,
     notes: Notes,
-}
-
-fn notes(pod: &Pod) -> Notes {
-    Notes { labels: pod.metadata.labels.clone(), annotations: pod.metadata.annotations.clone(), resources: asked(pod) }
 }
 
 fn runs(shared: &Shared, pod: &Pod) -> bool {
@@ -82,14 +94,14 @@ pub async fn refresh_forever(shared: Arc<Shared>) {
         known.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));
         let mut due = Vec::new();
         for pod in pods {
-            let (last, notes) = (known.get(pod.uid()), notes(&shared.allocated(&pod)));
-            if last.is_some_and(|last| now < last.at && last.notes == notes) {
+            let allocated = shared.allocated(&pod);
+            if known.get(pod.uid()).is_some_and(|last| now < last.at && last.notes.are_of(&allocated)) {
                 continue;
             }
             // Not all at once: each pod's turn comes at a moment of its own.
             let spread_ms = shared.env.random().below(VOLUME_REFRESH_S * 1_000 / 4);
             let at = now + Duration::from_secs(VOLUME_REFRESH_S) - Duration::from_millis(spread_ms);
-            known.insert(pod.uid().to_owned(), Due { at, notes });
+            known.insert(pod.uid().to_owned(), Due { at, notes: Notes::of(&allocated) });
             due.push(pod);
         }
         let shared = &shared;
