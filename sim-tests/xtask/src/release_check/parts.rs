@@ -17,7 +17,8 @@ const CHECKS: [(&str, &str); 23] = [
     ("parity-api", "parity LEVEL=api SEEDS_PARITY=@00000..@19999"),
     ("parity-api-focused", "parity LEVEL=api SEEDS_PARITY=@000000000000..@000000004999"),
     ("parity-controllers", "parity LEVEL=controllers SEEDS_PARITY=@0000..@1999"),
-    ("parity-node", "parity LEVEL=node SEEDS_PARITY=@000..@299"),
+    // Shrinking one node program can take longer than running all of them.
+    ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),
     ("containerd-2", "containerd-2"),
     ("sim", "sim"),
     ("sim-lifecycle", "sim-lifecycle"),
@@ -80,7 +81,7 @@ mod tests {
             );
         }
         let arguments: Vec<&str> = parts.iter().map(|part| &*part.arguments).collect();
-        for expected in ["e2e-upgrade", "bench-api", "parity LEVEL=node SEEDS_PARITY=256000..256299"] {
+        for expected in ["e2e-upgrade", "bench-api", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=256000..256299"] {
             assert_eq!(arguments.iter().filter(|one| **one == expected).count(), 1, "{expected}");
         }
     }

@@ -863,6 +863,7 @@ kinds:
         status: {conditions: *conditions}
   - <<: *flow-schema
     dry_name: stored
+    settled: [/status/conditions/0/type, Dangling]
     subresources: [status]
     needs:
       - - flowschemas
@@ -965,6 +966,7 @@ kinds:
                             items!: {type!: object, required!: [key], properties!: {key!: {type!: string}}}
   - <<: *definition
     dry_name: things.stored.example.com
+    settled: [/status/conditions/1/status, "True"]
     subresources: [status]
     versions:
       apiextensions.k8s.io/v1:

@@ -70,6 +70,8 @@ struct Kind {
     policies: Vec<String>,
     /// The objects that exist from the start, each with its plural.
     needs: Vec<(String, Value)>,
+    /// A JSON pointer and the value that it has when the server has written the status of the object of dry runs.
+    settled: Option<(String, Value)>,
     /// A selectable field that only this revision of a definition has.
     marker: Option<String>,
 }
@@ -98,9 +100,15 @@ impl Kind {
             let list = Step::new("the first list", "GET", &(self.collection(api_version) + &query));
             list.header("Save", "start /metadata/resourceVersion")
         };
+        let settle = self.dry_object().zip(self.settled.as_ref()).map(|(object, (path, value))| {
+            let url = format!("{}?dryRun=All", url_of(&self.plural, object));
+            Step::new("its status", "PATCH", &url)
+                .body("json-patch+json", json!([{"op": "test", "path": path, "value": value}]))
+        });
         self.needs
             .iter()
             .map(|(plural, object)| install(plural, object))
+            .chain(settle)
             .chain(self.versions.keys().map(list))
             .collect()
     }
@@ -124,7 +132,10 @@ pub fn program(seed: u64) -> Program {
     let focus = focus::Focus::new(seed, &mut random);
     let mut generator = Steps::new(random, focus, kind);
     let mut steps = generator.requests(count);
-    for kind in later {
+    for (index, kind) in later.iter().enumerate() {
+        if index + 1 == later.len() {
+            steps.extend(generator.rewrite_all());
+        }
         // The update of the definition is compared, and the lists wait for it.
         let mut awaited = kind.setup();
         let update = awaited.remove(0);

@@ -71,6 +71,17 @@ impl<'a> Steps<'a> {
         steps
     }
 
+    /// Kubernetes stores what an apply has sent without pruning it. The next write does that, with an event that shows no
+    /// change. The comparison can only overlook such an event after another one, so it must come before the watch starts.
+    pub fn rewrite_all(&mut self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for name in self.last.keys().cloned().collect::<Vec<_>>() {
+            self.name = name;
+            steps.push(Step::new("empty patch", "PATCH", &self.url()).body(MERGE, json!({})));
+        }
+        steps
+    }
+
     /// Goes on with another revision of the kind's definition.
     pub fn follow(&mut self, kind: &'a Kind) {
         self.kind = kind;

@@ -103,7 +103,11 @@ impl Mismatch<'_> {
             pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
-        self.codes.1 == 422 && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause))
+        let is_inexact = |cause: &Value| {
+            cause["reason"] == "FieldValueTypeInvalid" && self.codes.0 < 300 && self.has_sent("9007199254740992.0")
+        };
+        self.codes.1 == 422
+            && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause) || is_inexact(cause))
     }
 
     pub(super) fn follows_deletion_policy(&self) -> bool {
@@ -209,12 +213,16 @@ impl Mismatch<'_> {
         let message = self.internal_error();
         let faults =
             ["duplicate entries", "omits all key", "associative list", ": expected ", "not declared in schema"];
-        faults.iter().any(|fault| message.contains(fault)) && !message.contains("typed patch object")
+        self.codes.0 < 500
+            && faults.iter().any(|fault| message.contains(fault))
+            && !message.contains("typed patch object")
     }
 
     pub(super) fn has_removed_version(&self) -> bool {
-        let version = self.internal_error().split_once("to an invalid group/version: ").map(|(_, version)| version);
-        meta::managed_fields(self.before).iter().any(|entry| entry["apiVersion"].as_str() == version)
+        let Some((_, version)) = self.internal_error().split_once("to an invalid group/version: ") else {
+            return false;
+        };
+        meta::managed_fields(self.before).iter().any(|entry| entry["apiVersion"] == version)
     }
 
     pub(super) fn spares_unserved_version(&self) -> bool {

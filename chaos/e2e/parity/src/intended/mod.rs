@@ -33,7 +33,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.spoils_metadata_by_status(),
         "A write to `status` cannot set a finalizer or an annotation that an update could not set."),
     (|m| m.has_fractional_key() || m.has_fractional_integer() || m.rewrites_fractional_data(),
-        "`2.0` counts as `2` in a merge key, in a custom object's replicas and CEL rules, and in immutable raw data."),
+        "`2.0` counts as `2` in a merge key, in a custom object's replicas, CEL rules and integers from 2^53 on, \
+         and in immutable raw data."),
     (|m| m.owns_added_hosts(), HOSTS),
     (|m| m.hides_traffic_policy(), EXTERNAL),
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
