@@ -69,6 +69,20 @@ impl Schema {
         Some(Self::at(schema, root, 0)).filter(|schema| !schema.hidden)
     }
 
+    /// Whether the value itself has this type; its parts are not checked. Null has every type.
+    pub(crate) fn is_type_of(&self, value: &Json) -> bool {
+        value.is_null()
+            || match self.shape {
+                Shape::Bool => value.is_boolean(),
+                Shape::Int => value.is_i64(),
+                Shape::Double => value.is_number(),
+                Shape::Text | Shape::Bytes | Shape::Duration | Shape::Date | Shape::Time => value.is_string(),
+                Shape::Any => true,
+                Shape::Object { .. } | Shape::Map(_) => value.is_object(),
+                Shape::List { .. } => value.is_array(),
+            }
+    }
+
     fn new(shape: Shape, bytes_min: u64, elements_max: u64) -> Self {
         Self { shape, elements_max, key_max: 0, bytes_min, hidden: false }
     }

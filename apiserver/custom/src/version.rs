@@ -11,8 +11,8 @@ use keelstone_machinery::{
 use serde_json::{json, Value};
 
 use crate::{
-    columns::Columns, configuration, constants::FILLED_VALUES_MAX, defaults, embedded, json_path::JsonPath, lists,
-    openapi, ownership, prune, scale::Scale, schema::Schema, values,
+    columns::Columns, configuration, constants::FILLED_VALUES_MAX, defaults, definition::is_established, embedded,
+    json_path::JsonPath, lists, openapi, ownership, prune, scale::Scale, schema::Schema, values,
 };
 
 const VERBS: &[&str] = &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -82,23 +82,20 @@ impl Version {
         defaults::fill(&self.schema, object);
     }
 
-    /// Errors of a new object, beside the errors of its metadata.
+    /// Adds the errors of a new object to those of its metadata, which can keep its rules from being checked.
     pub fn check_new(&self, object: &Value, causes: &mut Causes) {
-        let mut found = Causes::new();
-        values::check(&self.schema, object, None, &Step::Root, &mut found);
-        self.scale.iter().for_each(|scale| scale.check(object, false, &mut found));
-        embedded::check(&self.schema, object, &Path::root(), &mut found);
-        lists::check(&self.schema, object, &Path::root(), &mut found);
-        self.check_rules(object, None, &mut found);
-        causes.extend(found);
+        values::check(&self.schema, object, None, &Step::Root, causes);
+        self.scale.iter().for_each(|scale| scale.check(object, false, causes));
+        embedded::check(&self.schema, object, &Path::root(), causes);
+        lists::check(&self.schema, object, &Path::root(), causes);
+        self.check_rules(object, None, causes);
     }
 
     /// Errors of an update: of the status alone, if it is one of the subresource `status`.
     pub fn check_update(&self, new: &Value, old: &Value, only_status: bool, causes: &mut Causes) {
-        let mut found = Causes::new();
         if !only_status {
-            values::check(&self.schema, new, Some(old), &Step::Root, &mut found);
-            embedded::check(&self.schema, new, &Path::root(), &mut found);
+            values::check(&self.schema, new, Some(old), &Step::Root, causes);
+            embedded::check(&self.schema, new, &Path::root(), causes);
         } else if let (Some(status), Some(schema)) = (new.get("status"), self.schema.field("status")) {
             let mut of_status = Causes::new();
             values::check(schema, status, old.get("status"), &Step::Field(&Step::Root, "status"), &mut of_status);
@@ -106,17 +103,16 @@ impl Version {
                 if !cause.field.starts_with("status") {
                     cause.field = "status".into();
                 }
-                found.push(cause);
+                causes.push(cause);
             }
         }
-        self.scale.iter().for_each(|scale| scale.check(new, only_status, &mut found));
+        self.scale.iter().for_each(|scale| scale.check(new, only_status, causes));
         let mut before = Causes::new();
         lists::check(&self.schema, old, &Path::root(), &mut before);
         if before.is_empty() {
-            lists::check(&self.schema, new, &Path::root(), &mut found);
+            lists::check(&self.schema, new, &Path::root(), causes);
         }
-        self.check_rules(new, Some(old), &mut found);
-        causes.extend(found);
+        self.check_rules(new, Some(old), causes);
     }
 
     fn check_rules(&self, new: &Value, old: Option<&Value>, causes: &mut Causes) {
@@ -228,9 +224,7 @@ fn deprecation(info: &ResourceInfo, definition: &Value, version: &Value) -> Opti
 
 /// The versions that a definition serves, if its names were accepted once.
 pub fn served(definition: &Value) -> Vec<&Value> {
-    let conditions = definition["status"]["conditions"].as_array().into_iter().flatten();
-    let mut established = conditions.filter(|c| c["type"] == "Established");
-    if !established.any(|condition| condition["status"] == "True") {
+    if !is_established(definition) {
         return Vec::new();
     }
     let versions = definition["spec"]["versions"].as_array().into_iter().flatten();

@@ -339,9 +339,11 @@ impl Pruner {
     fn value(&mut self, owner: &TypeFacts, shape: &Shape, value: &mut Value, at: &Step) {
         match shape {
             _ if value.is_null() && self.mode == Mode::Configuration => {}
+            Shape::Struct(_) | Shape::List(_) | Shape::NamedList(_) | Shape::Map(_) if value.is_null() => {
+                *value = zero(shape)
+            }
             Shape::Struct(id) => match value {
                 Value::Object(map) => self.fields(*id, map, at, false),
-                Value::Null => *value = zero(shape),
                 _ => self.mistyped(owner, shape, value, at),
             },
             Shape::List(inner) | Shape::NamedList(inner) => match value {

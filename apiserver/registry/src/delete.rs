@@ -195,20 +195,13 @@ impl Step<'_> {
             return Verdict::Keep;
         }
         let left = meta::deletion_grace_period_s(current).unwrap_or(0);
-        if left == 0 && self.policy(current).is_some() {
-            let mut object = current.clone();
-            set_finalizers(&mut object, self.policy(current));
-            return match self.is_held(&object) {
-                true if object == *current => Verdict::Keep,
-                true => self.write(object),
-                false => Verdict::Delete,
-            };
-        }
-        let Some(wanted) = self.requested_s().filter(|wanted| *wanted < left) else {
-            return if left == 0 && !self.is_held(current) { Verdict::Delete } else { Verdict::Keep };
-        };
         let mut object = current.clone();
         set_finalizers(&mut object, self.policy(current));
+        if left == 0 {
+            // The storage skips a write that changes nothing, but stores the new defaults of a custom object.
+            return if self.is_held(&object) { self.write(object) } else { Verdict::Delete };
+        }
+        let Some(wanted) = self.requested_s().filter(|wanted| *wanted < left) else { return Verdict::Keep };
         if wanted == 0 && !self.is_held(&object) {
             meta::set_deletion_grace_period_s(&mut object, Some(0));
             self.last = Some(object);

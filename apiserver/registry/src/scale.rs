@@ -1,3 +1,5 @@
+use std::borrow::Cow;
+
 use keelstone_machinery::{
     apply,
     field::{Causes, Path},
@@ -33,7 +35,7 @@ impl ResourceStore {
     ) -> ApiResult<Value> {
         let missing = || ApiStatus::not_found(&self.group_resource, name);
         let make = |current: Option<&Value>| {
-            let current = current.ok_or_else(missing)?;
+            let current = &*self.without_removed_versions(current.ok_or_else(missing)?);
             let mut seen = self.scale_of(current);
             let replicas = |api_version: &str| self.in_version(api_version).unwrap_or(&self.resource).replicas_path();
             meta::set(&mut seen, "managedFields", apply::scale_owners_by_version(current, &replicas));
@@ -64,6 +66,16 @@ impl ResourceStore {
         let request = WriteRequest { subresource: "scale".into(), ..request.clone() };
         let written = self.change_by(&request, (namespace, name), &make, Owners::Settled, hook).await?;
         Ok(self.scale_of(written.object.value()))
+    }
+
+    /// Drops the managers of versions that a CRD no longer has: nobody can tell which of their fields holds the replicas.
+    fn without_removed_versions<'a>(&self, object: &'a Value) -> Cow<'a, Value> {
+        let is_known = |entry: &&Value| self.in_version(meta::api_version(entry)).is_some();
+        let (entries, mut object) = (meta::managed_fields(object), Cow::Borrowed(object));
+        if self.resource.is_custom() && !entries.iter().all(|entry| is_known(&entry)) {
+            meta::set(object.to_mut(), "managedFields", entries.iter().filter(is_known).cloned().collect());
+        }
+        object
     }
 
     /// The Scale of an object.

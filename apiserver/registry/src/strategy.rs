@@ -29,10 +29,6 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
     let mut causes = Causes::new();
     let rule = |name: &str| resource.validate_name(name);
     validation::object_meta(object, resource.info().namespaced, &rule, &mut causes);
-    let generation = meta::generation(object);
-    if generation < 0 {
-        causes.invalid(&Path::from("metadata.generation"), generation, "must be greater than or equal to 0");
-    }
     if resource.has_strict_finalizers() {
         validation::standard_finalizers(object, &mut causes);
     }

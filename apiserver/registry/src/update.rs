@@ -262,12 +262,17 @@ impl Step<'_> {
         let mut new = self.made(Some(old)).await?;
         store.check_identity(self.namespace, Some(self.name), &mut new)?;
         self.check_version(&mut new, old)?;
-        store.fill_defaults(&mut new)?;
+        // The client has sent only a Scale, so the defaults of the version in its URL do not apply to the object.
+        let fill_defaults = |new: &mut Value| match self.request.subresource.as_str() {
+            "scale" => Ok(()),
+            _ => store.fill_defaults(new),
+        };
+        fill_defaults(&mut new)?;
         if self.owners == Owners::Tracked {
             store.track(self.request, Some(old), &mut new).await;
         }
         self.hook.mutate(Operation::Update, &mut new, Some(old)).await?;
-        store.fill_defaults(&mut new)?;
+        fill_defaults(&mut new)?;
         let context = store.context(self.request);
         strategy::prepare_change(&*store.resource, &context, &mut new, old);
         let mut causes = strategy::check_change(&*store.resource, &context, &new, old);

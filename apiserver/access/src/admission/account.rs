@@ -89,7 +89,8 @@ fn check_secrets(
 /// The first use of a Secret that the account does not list, and what it would have to be listed as.
 fn unlisted_of_pod(pod: &Value, account: &Value) -> Option<(String, &'static str)> {
     let listed = names(account, "/secrets");
-    let mut mounted = items(pod, "/spec/volumes").filter_map(|volume| volume["secret"]["secretName"].as_str());
+    let sources = items(pod, "/spec/volumes").map(|volume| &volume["secret"]).filter(|source| !source.is_null());
+    let mut mounted = sources.map(|source| source["secretName"].as_str().unwrap_or_default());
     let used = mounted.find(|name| !listed.contains(name));
     let used = used
         .map(|name| format!("volume with secret.secretName={name:?}"))

@@ -65,6 +65,19 @@ pub(super) fn beyond(amounts: Amounts, before: &Amounts) -> Amounts {
 /// # Errors
 /// Upstream's words for why the write is refused.
 pub fn charge(quota: &Value, more: &Amounts, new_pod: Option<&Value>) -> Result<Option<Value>, String> {
+    charge_to(quota, "", more, new_pod)
+}
+
+/// As [`charge`], for a write to a subresource. A write to `status` reports what is in use already, so it may exceed the quota.
+///
+/// # Errors
+/// As [`charge`].
+pub fn charge_to(
+    quota: &Value,
+    subresource: &str,
+    more: &Amounts,
+    new_pod: Option<&Value>,
+) -> Result<Option<Value>, String> {
     let name = quota["metadata"]["name"].as_str().unwrap_or_default();
     let status = &quota["status"];
     let (hard, used) = (amounts::read(&status["hard"]), amounts::read(&status["used"]));
@@ -80,7 +93,7 @@ pub fn charge(quota: &Value, more: &Amounts, new_pod: Option<&Value>) -> Result<
             return Err(format!("status unknown for quota: {name}, resources: {resource}"));
         };
         let sum = before.add(*amount);
-        if sum > *limit {
+        if sum > *limit && subresource != "status" {
             for (list, shown) in exceeded.iter_mut().zip([amount, before, limit]) {
                 list.push(format!("{resource}={shown}"));
             }

@@ -140,6 +140,9 @@ impl State {
             if rule.is_transition && old.is_none() && !rule.is_old_optional {
                 continue;
             }
+            // A stored value can have another type, from another version or an earlier schema.
+            let mut used = [new].into_iter().chain(old.filter(|_| rule.is_transition));
+            let is_mistyped = used.any(|value| schema.is_some_and(|schema| !schema.is_type_of(value)));
             let mut inputs = Inputs::default().with("self", Value::of(new, schema));
             let old = old.map(|old| Value::of(old, schema));
             match old {
@@ -147,7 +150,11 @@ impl State {
                 Some(old) => inputs = inputs.with("oldSelf", old),
                 None => {}
             }
-            let result = program.run(&inputs);
+            let result = if is_mistyped {
+                Err(Error::new(format!("invalid data, expected {shown}")))
+            } else {
+                program.run(&inputs)
+            };
             let cost = inputs.spent();
             if result != Err(Error::Cost) && self.spend(cost).is_err() {
                 self.found.causes.invalid(at, shown, &format!("validation {OUT_OF_BUDGET}"));

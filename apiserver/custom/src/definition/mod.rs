@@ -21,7 +21,7 @@ use keelstone_machinery::{
 };
 use serde_json::{json, Value};
 
-pub use status::{condition, names_in_use, set_condition, settle};
+pub use status::{condition, is_established, names_in_use, set_condition, settle};
 pub use warnings::warnings;
 
 /// The annotation that the groups of Kubernetes itself need.
@@ -128,7 +128,7 @@ pub fn check_status(definition: &Value, causes: &mut Causes) {
 /// Errors of a change from `old` to `new`, beside the errors of `new` itself.
 pub fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     let mut fixed = vec!["/spec/group", "/spec/names/plural"];
-    if condition(old, "Established").is_some_and(|established| established["status"] == "True") {
+    if is_established(old) {
         fixed.extend(["/spec/scope", "/spec/names/kind"]);
     }
     for pointer in fixed {

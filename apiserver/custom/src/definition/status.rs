@@ -15,6 +15,11 @@ pub fn condition<'a>(definition: &'a Value, kind: &str) -> Option<&'a Value> {
     items(&definition["status"], "conditions").find(|condition| condition["type"] == kind)
 }
 
+/// Whether the names of a definition were ever accepted. Its objects are served from then on.
+pub fn is_established(definition: &Value) -> bool {
+    condition(definition, "Established").is_some_and(|established| established["status"] == "True")
+}
+
 /// Sets a condition; its time is that of the last change between true and false.
 pub fn set_condition(definition: &mut Value, kind: &str, status: &str, reason: &str, message: &str, now: &str) {
     let old = condition(definition, kind).filter(|old| old["status"] == status);
@@ -135,7 +140,7 @@ fn settle_names(definition: &mut Value, taken: &(BTreeSet<String>, BTreeSet<Stri
     }
     set(&mut names, "categories", &wanted["categories"]);
     definition["status"]["acceptedNames"] = names;
-    let was_established = condition(definition, "Established").is_some_and(|old| old["status"] == "True");
+    let was_established = is_established(definition);
     match &conflict {
         Some((reason, message)) => set_condition(definition, "NamesAccepted", "False", reason, message, now),
         None => set_condition(definition, "NamesAccepted", "True", "NoConflicts", "no conflicts found", now),

@@ -22,8 +22,10 @@ pub struct Node<'a> {
 
 #[derive(Clone, Copy)]
 enum Part<'a> {
-    /// As one: scalars, atomic lists, maps and structs.
-    Leaf,
+    /// As one, because it has no parts.
+    Scalar,
+    /// As one: atomic lists, maps and structs.
+    Atomic,
     /// Field by field.
     Struct(&'a TypeFacts),
     /// Entry by entry; the values have this shape.
@@ -46,11 +48,11 @@ impl<'a> Node<'a> {
     pub fn of_field(self, field: &'a FieldFacts) -> Self {
         let part = match &field.shape {
             Shape::List(_) => match field.list {
-                ListType::Atomic => Part::Leaf,
+                ListType::Atomic => Part::Atomic,
                 ListType::Set => Part::Set,
                 ListType::Map => Part::ListMap(field),
             },
-            _ if field.atomic == Some(true) => Part::Leaf,
+            _ if field.atomic == Some(true) => Part::Atomic,
             Shape::Struct(id) if field.atomic == Some(false) => Part::Struct(self.facts.get(*id)),
             shape => return self.of_shape(shape),
         };
@@ -60,11 +62,12 @@ impl<'a> Node<'a> {
     fn of_shape(self, shape: &'a Shape) -> Self {
         let part = match shape {
             Shape::Struct(id) => match self.facts.get(*id) {
-                ty if ty.atomic => Part::Leaf,
+                ty if ty.atomic => Part::Atomic,
                 ty => Part::Struct(ty),
             },
             Shape::Map(inner) => Part::Map(inner),
-            _ => Part::Leaf,
+            Shape::List(_) | Shape::NamedList(_) => Part::Atomic,
+            _ => Part::Scalar,
         };
         Self { part, ..self }
     }
@@ -84,7 +87,7 @@ impl<'a> Node<'a> {
     pub fn item(self) -> Self {
         match self.part {
             Part::ListMap(FieldFacts { shape: Shape::List(inner), .. }) => self.of_shape(inner),
-            _ => Self { part: Part::Leaf, ..self },
+            _ => Self { part: Part::Scalar, ..self },
         }
     }
 
@@ -190,7 +193,7 @@ impl<'a> Node<'a> {
 
     /// Adapts a set to a schema that has changed: who owned a part of what is now atomic owns all of it.
     pub fn adapt(self, set: &mut FieldSet) {
-        if matches!(self.part, Part::Leaf) && !set.children.is_empty() {
+        if matches!(self.part, Part::Atomic) && !set.children.is_empty() {
             *set = FieldSet { member: true, ..FieldSet::default() };
         }
         // The items of what is no longer a list, such as a field that was removed, keep their paths.

@@ -22,6 +22,7 @@ pub fn disabled_fields(type_name: &str) -> &'static [&'static str] {
         "core.v1.PodSpec" => &["evictionResponders", "schedulingGroup"],
         "core.v1.PodStatus" => &["nodeAllocatableResourceClaimStatuses", "volumeHealth"],
         "core.v1.VolumeMount" => &["bindMountOptions"],
+        "core.v1.VolumeMountStatus" => &["volumeStatus"],
         "discovery.v1.Endpoint" => &["deprecatedTopology"],
         "resource.v1.Device" => &["nodeAllocatableResources"],
         "resource.v1.DeviceAttribute" => &["bools", "ints", "strings", "versions"],
@@ -48,6 +49,6 @@ mod tests {
                 count += 1;
             }
         }
-        assert_eq!(count, 38);
+        assert_eq!(count, 39);
     }
 }

@@ -29,6 +29,10 @@ pub fn object_meta(object: &Value, namespaced: bool, name_rule: &dyn Fn(&str) ->
     } else if !namespace.is_empty() {
         causes.forbidden(&path.child("namespace"), "not allowed on this type");
     }
+    let generation = meta::generation(object);
+    if generation < 0 {
+        causes.invalid(&path.child("generation"), generation, "must be greater than or equal to 0");
+    }
     common(object, &Value::Null, &path, causes);
 }
 

@@ -1,5 +1,5 @@
 use base64::prelude::{Engine, BASE64_STANDARD};
-use keelstone_custom::definition;
+use keelstone_custom::definition::{self, is_established};
 use keelstone_machinery::{
     field::{Causes, Path},
     meta, ResourceInfo, SubresourceInfo,
@@ -145,10 +145,6 @@ impl Resource for CustomResourceDefinitions {
             is_established(object).into(),
         ]
     }
-}
-
-fn is_established(definition: &Value) -> bool {
-    columns::condition(definition, "Established")["status"] == "True"
 }
 
 fn has_invalid_ca(definition: &Value) -> bool {

@@ -30,13 +30,13 @@ pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) ->
         return causes;
     }
     if let Some(old) = old {
-        let is_same = |spec: &Value, keys: [&str; 3]| keys.iter().all(|key| at(spec, key) == at(old, key));
-        let repeats_preference = text(spec, POLICY) == PREFER && is_same(spec, [POLICY, FAMILIES, "type"]);
+        let is_same = |spec: &Value, keys: &[&str]| keys.iter().all(|key| at(spec, key) == at(old, key));
+        let repeats_preference = text(spec, POLICY) == PREFER && is_same(spec, &[POLICY, FAMILIES]);
         carry_over(spec, old);
-        // A Service stays as it is when the cluster gains or loses a family. An unmanaged one does not depend on the
-        // cluster's families, so it stays only if the update repeats its own.
+        // A Service that keeps its type stays as it is when the cluster gains or loses a family. An unmanaged one does not
+        // depend on the cluster's families, so it stays only if the update repeats its own.
         let may_stay = repeats_preference || !(is_unmanaged(spec) || is_unmanaged(old));
-        if may_stay && is_same(spec, [POLICY, FAMILIES, ADDRESSES]) {
+        if may_stay && is_same(spec, &[POLICY, FAMILIES, ADDRESSES, "type"]) {
             return causes;
         }
         release_second(spec, old, &mut causes);

@@ -191,9 +191,9 @@ fn objects_of(state: &State, definition: &Value) -> Option<Arc<ResourceStore>> {
         // A definition of a kind that is built in has none.
         return Some(store).filter(|store| store.resource().is_custom());
     }
-    let established = definition::condition(definition, "Established")?;
     let mut versions = spec["versions"].as_array()?.iter();
-    let stored = versions.find(|version| version["storage"] == true).filter(|_| established["status"] == "True")?;
+    let stored =
+        versions.find(|version| version["storage"] == true).filter(|_| definition::is_established(definition))?;
     Some(state.registry.unserved(Arc::new(CustomResource::new(Version::read(definition, stored), true))))
 }
 

@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use keelstone_access::{
     admission::{Operation, Request},
-    quota::{can_grow, charge, counts, growth_in, Amounts},
+    quota::{can_grow, charge_to, counts, growth_in, Amounts},
 };
 use keelstone_machinery::{
     apply, meta,
@@ -40,7 +40,9 @@ impl Call<'_> {
         for quota in quotas {
             let new_pod = (is_new_pod && counts(&quota, group, resource, object)).then_some(object);
             let more = growth_in(&*self.state.lister, &quota, group, resource, object, old);
-            if (more.is_empty() && new_pod.is_none()) || matches!(charge(&quota, &more, new_pod), Ok(None)) {
+            if (more.is_empty() && new_pod.is_none())
+                || matches!(charge_to(&quota, &request.subresource, &more, new_pod), Ok(None))
+            {
                 continue;
             }
             let key = format!("{}/{}", request.namespace, meta::name(&quota));
@@ -66,7 +68,9 @@ impl Update for Charge<'_> {
     async fn update(&mut self, current: Option<&StoredObject>) -> ApiResult<Verdict> {
         let Some(current) = current else { return Ok(Verdict::Keep) };
         let refused = |text: String| -> ApiStatus { self.request.forbidden(&text) };
-        let Some(used) = charge(current.value(), &self.more, self.new_pod).map_err(refused)? else {
+        let Some(used) =
+            charge_to(current.value(), &self.request.subresource, &self.more, self.new_pod).map_err(refused)?
+        else {
             return Ok(Verdict::Keep);
         };
         let mut object = current.value().clone();
