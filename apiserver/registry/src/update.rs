@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use keelstone_env::{
     bug::LifecycleBug,
@@ -257,22 +259,27 @@ impl Step<'_> {
         Ok(())
     }
 
+    /// A custom object that is stored in another version lacks the defaults of this one. As in Kubernetes, it gets them
+    /// neither from a write to `scale` nor from an apply that changes no field.
+    fn fill_defaults(&self, new: &mut Value, old: &Value) -> ApiResult<()> {
+        let is_custom_apply = matches!(self.owners, Owners::Applied { .. }) && self.store.resource.is_custom();
+        if self.request.subresource == "scale" || (is_custom_apply && has_same_fields(new, old)) {
+            return Ok(());
+        }
+        self.store.fill_defaults(new)
+    }
+
     async fn change(&self, current: &StoredObject) -> ApiResult<Verdict> {
         let (store, old) = (self.store, current.value());
         let mut new = self.made(Some(old)).await?;
         store.check_identity(self.namespace, Some(self.name), &mut new)?;
         self.check_version(&mut new, old)?;
-        // The client has sent only a Scale, so the defaults of the version in its URL do not apply to the object.
-        let fill_defaults = |new: &mut Value| match self.request.subresource.as_str() {
-            "scale" => Ok(()),
-            _ => store.fill_defaults(new),
-        };
-        fill_defaults(&mut new)?;
+        self.fill_defaults(&mut new, old)?;
         if self.owners == Owners::Tracked {
             store.track(self.request, Some(old), &mut new).await;
         }
         self.hook.mutate(Operation::Update, &mut new, Some(old)).await?;
-        fill_defaults(&mut new)?;
+        self.fill_defaults(&mut new, old)?;
         let context = store.context(self.request);
         strategy::prepare_change(&*store.resource, &context, &mut new, old);
         let mut causes = strategy::check_change(&*store.resource, &context, &new, old);
@@ -321,6 +328,15 @@ impl Update for Step<'_> {
             verdict => Ok(verdict),
         }
     }
+}
+
+/// True if the two differ in nothing but their managedFields.
+fn has_same_fields(new: &Value, old: &Value) -> bool {
+    fn except<'a>(object: &'a Value, name: &'a str) -> BTreeMap<&'a String, &'a Value> {
+        object.as_object().into_iter().flatten().filter(|(key, _)| *key != name).collect()
+    }
+    except(new, "metadata") == except(old, "metadata")
+        && except(&new["metadata"], "managedFields") == except(&old["metadata"], "managedFields")
 }
 
 /// True if the two differ in nothing but the times within managedFields, and empty values in the status.

@@ -270,6 +270,9 @@ impl StoreAccess {
     ) -> Result<CasOutcome, StoreError> {
         let unknown = || Err(StoreError::Unknown("the object has since been modified by another client".into()));
         let value = match (change, &current) {
+            (Change::Put { .. }, None) if expected == 0 => {
+                return Err(StoreError::Unknown("the object does not exist yet".into()));
+            }
             (Change::Put { value, .. }, _) => value,
             (Change::Delete, None) => return Ok(CasOutcome::Done { revision: self.revision(deadline).await? }),
             // The same object as before: it was not deleted meanwhile.
