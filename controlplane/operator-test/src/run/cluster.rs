@@ -155,15 +155,16 @@ fn object_key(stored: &str) -> Option<String> {
 mod tests {
     use std::time::Duration;
 
-    use keelstone_etcd_api::pb::RangeRequest;
+    use keelstone_etcd_api::{mvccpb::KeyValue, pb::RangeRequest};
     use keelstone_storage::testing::MemoryKv;
 
     use super::*;
+    use crate::{constants::IGNORED_RESOURCES, recording::plural};
 
     /// Such an object would be in some recordings and not in others, which looks like a fault of the operator.
     #[tokio::test(start_paused = true)]
     async fn all_that_the_api_server_writes_after_its_start_is_hidden() {
-        let (kv, key) = (MemoryKv::new(), Ca::new().unwrap().issue(["127.0.0.1"]).unwrap().key);
+        let (kv, key) = (MemoryKv::new(), Ca::new().unwrap().issue(API_NAMES.into_iter()).unwrap().key);
         let server = ApiServer::start(Env::os(), ApiServerConfig::new("test", &key), kv.clone()).await.unwrap();
         while !server.is_ready().await {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -171,9 +172,11 @@ mod tests {
         tokio::time::sleep(Duration::from_secs(90)).await;
         let all = RangeRequest { key: ROOT.into(), range_end: vec![0].into(), ..Default::default() };
         let stored = kv.range(all).await.unwrap().kvs;
-        let objects: Vec<_> = stored.iter().filter_map(|stored| decode_stored(&stored.value).ok()).collect();
-        assert!(objects.iter().any(|object| object["status"]["conditions"][0]["type"] == "Dangling"));
-        let shown: Vec<_> = objects.iter().filter(|object| !is_hidden(object)).map(meta::name).collect();
+        let read = |kv: &KeyValue| object_key(&String::from_utf8_lossy(&kv.key)).zip(decode_stored(&kv.value).ok());
+        let objects: Vec<_> =
+            stored.iter().filter_map(read).filter(|(key, _)| !IGNORED_RESOURCES.contains(&plural(key))).collect();
+        assert!(objects.iter().any(|(_, object)| object["status"]["conditions"][0]["type"] == "Dangling"));
+        let shown: Vec<_> = objects.iter().filter(|(_, object)| !is_hidden(object)).map(|(key, _)| key).collect();
         assert_eq!(shown, [""; 0]);
     }
 }
