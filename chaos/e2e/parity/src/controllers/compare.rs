@@ -8,8 +8,17 @@ use keelstone_client::ClientResult;
 use keelstone_machinery::meta;
 use regex::Regex;
 
-use super::{cluster::Cluster, generate, program::Program, recorded::Recorded, rest::rest, run::Run, state::SUSPENDED};
+use super::{
+    cluster::Cluster,
+    generate,
+    program::{Program, Step},
+    recorded::Recorded,
+    rest::rest,
+    run::Run,
+    state::{State, CLAIMS, PAUSED, SUSPENDED},
+};
 use crate::{
+    alike::Difference,
     generate::{pointers, remove},
     level::{Finding, Level, Verdict},
     plain::pattern_of,
@@ -24,6 +33,10 @@ const LAST_EVENTS: &str = "The last events of a deleted workload race with the g
 /// The places that change when a Job finishes.
 static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/Job .*/status/(startTime|completionTime|conditions/(Complete|Failed))$|^/events/Job ")
+});
+/// The places that change when a StatefulSet adopts a claim.
+static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners$|^/events/StatefulSet Normal SuccessfulUpdate$")
 });
 
 pub struct Clusters {
@@ -59,17 +72,31 @@ impl Clusters {
         let state = theirs.state();
         try_join(ours.end(), theirs.end()).await?;
         let Some(first) = differences.first() else { return Ok(Verdict::Same(state.events.into_iter().collect())) };
-        if state.has_stuck_job() && differences.iter().all(|difference| JOB_END.is_match(&difference.at)) {
-            return Ok(Verdict::Ended(SUSPENDED));
-        }
-        let is_gone = state.objects(meta::kind(&program.workload)).next().is_none();
-        if is_gone && differences.iter().all(|difference| difference.at.starts_with("/events/")) {
-            return Ok(Verdict::Ended(LAST_EVENTS));
+        let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
+        if let Some(intended) = explain(&program, &state, &differences) {
+            return Ok(Verdict::Ended(intended));
         }
         let signature = format!("{}: {}", meta::kind(&program.workload), first.summary());
-        let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
         let recorded = Recorded { program: program.clone(), state: state.to_value() }.to_string();
         Ok(Verdict::Different(Finding { program, signature, recorded, differences }))
+    }
+}
+
+/// The intended difference that explains the differences after a program's last step, given Kubernetes' state.
+fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Option<&'static str> {
+    let all = |is_such: fn(&Difference) -> bool| differences.iter().all(is_such);
+    let is_recreated = program.steps.iter().any(|step| matches!(step, Step::Recreate));
+    let is_gone = theirs.objects(meta::kind(&program.workload)).next().is_none();
+    let is_kept = |one: &Difference| one.at.starts_with("/ReplicaSet ") && one.theirs.is_none();
+    if theirs.has_stuck_job() && all(|one| JOB_END.is_match(&one.at)) {
+        Some(SUSPENDED)
+    } else if is_recreated && theirs.has_waiting_set() && all(|one| one.theirs.is_none() && ADOPTION.is_match(&one.at))
+    {
+        Some(CLAIMS)
+    } else if theirs.has_lost_history() && differences.iter().any(is_kept) {
+        Some(PAUSED)
+    } else {
+        (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
     }
 }
 

@@ -121,8 +121,12 @@ impl<'a> Run<'a> {
             }
             Step::Start => {
                 let waits = |pod: &&Value| pod["status"]["phase"] == "Pending" && !is_terminating(pod);
+                // A ready pod can make a rollout delete the others, and one without a node would be gone at once.
                 for pod in state.objects("Pod").filter(waits) {
-                    self.report(pod, Report::Ready, time).await?;
+                    self.bind(pod).await?;
+                }
+                for pod in state.objects("Pod").filter(waits) {
+                    merge(&self.api("Pod"), meta::name(pod), kubelet::status(pod, Report::Ready, time)).await?;
                 }
             }
             Step::Stop => {
@@ -181,12 +185,16 @@ impl<'a> Run<'a> {
 
     /// Binds the pod if it has no node, and writes its status.
     async fn report(&self, pod: &Value, report: Report, time: &str) -> ClientResult<()> {
-        let (api, name) = (self.api("Pod"), meta::name(pod));
+        self.bind(pod).await?;
+        merge(&self.api("Pod"), meta::name(pod), kubelet::status(pod, report, time)).await
+    }
+
+    async fn bind(&self, pod: &Value) -> ClientResult<()> {
         if pod["spec"]["nodeName"].is_null() {
             let node = super::state::node_of(pod).unwrap_or(&self.nodes[0]);
-            api.bind(name, meta::uid(pod), node).await?;
+            self.api("Pod").bind(meta::name(pod), meta::uid(pod), node).await?;
         }
-        merge(&api, name, kubelet::status(pod, report, time)).await
+        Ok(())
     }
 
     /// The controller may have removed a finished pod first, or even replaced it under the same name.

@@ -21,9 +21,12 @@ const REVISIONS: &str = "A StatefulSet that is being deleted gets no new Control
 const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
 const RESUMED: &str = "A Job that is resumed while it is being deleted gets no `startTime`.";
 pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
+pub(super) const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
+pub(super) const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 8] = [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, RESUMED, SUSPENDED];
+pub const INTENDED: [&str; 10] =
+    [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, RESUMED, SUSPENDED, CLAIMS, PAUSED];
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -131,6 +134,20 @@ impl State {
         let mut unstarted =
             self.objects("Job").map(|job| &job["status"]).filter(|status| status["startTime"].is_null());
         unstarted.any(|status| status["conditions"].as_array().is_some_and(|all| all.iter().any(is_decided)))
+    }
+
+    /// The case of [`CLAIMS`]: Kubernetes stops at the first pod that is not available.
+    pub fn has_waiting_set(&self) -> bool {
+        self.objects("StatefulSet").any(|set| {
+            set["spec"]["podManagementPolicy"] == "OrderedReady"
+                && set["status"]["availableReplicas"].as_i64() < set["spec"]["replicas"].as_i64()
+        })
+    }
+
+    /// The case of [`PAUSED`]: Kubernetes cleans up the history by the sizes that it had before the scaling.
+    pub fn has_lost_history(&self) -> bool {
+        let keeps_none = |one: &Value| one["spec"]["paused"] == true && one["spec"]["revisionHistoryLimit"] == 0;
+        self.objects("Deployment").any(keeps_none) && self.objects("ReplicaSet").next().is_none()
     }
 
     /// The real objects of a kind.

@@ -225,6 +225,14 @@ impl State {
             items_mut(status.get_mut(field)).filter(is_reworded).for_each(|one| one["state"]["waiting"] = json!({}));
             status[field] = by(&status[field], "name");
         }
+        // When a pod stops, the exit of its target can kill an ephemeral container before that has handled SIGTERM.
+        for spec in
+            items(&self.pod["spec"]["ephemeralContainers"]).filter(|spec| spec["targetContainerName"].is_string())
+        {
+            let name = spec["name"].as_str().unwrap_or_default();
+            let code = status.pointer_mut(&format!("/ephemeralContainerStatuses/{name}/state/terminated/exitCode"));
+            code.filter(|code| **code == 143).into_iter().for_each(|code| *code = 137.into());
+        }
         let events: BTreeMap<&String, bool> = self.events.iter().map(|event| (event, true)).collect();
         self.masked(&json!({"status": status, "events": events, "views": self.views, "refusal": self.refusal}))
     }
@@ -332,6 +340,18 @@ mod tests {
 
     fn state(pod: Value) -> State {
         State { pod, events: BTreeSet::new(), dropped: Vec::new(), views: BTreeMap::new(), refusal: None }
+    }
+
+    #[test]
+    fn only_an_ephemeral_container_with_a_target_may_end_by_either_signal() {
+        let ended = |target: Option<&str>, code: u32| {
+            let spec = json!({"ephemeralContainers": [{"name": "debug", "targetContainerName": target}]});
+            let statuses = json!([{"name": "debug", "state": {"terminated": {"exitCode": code}}}]);
+            state(json!({"spec": spec, "status": {"ephemeralContainerStatuses": statuses}})).to_value()
+        };
+        assert_eq!(ended(Some("a"), 143), ended(Some("a"), 137));
+        assert_ne!(ended(Some("a"), 0), ended(Some("a"), 137));
+        assert_ne!(ended(None, 143), ended(None, 137));
     }
 
     #[test]
