@@ -90,6 +90,11 @@ impl Recorder {
         Ok(kept.lines.clone())
     }
 
+    /// The number of a workload's acknowledged operations up to now.
+    pub(crate) fn acknowledged(&self, workload: &str) -> usize {
+        self.kept().lines.iter().filter(|line| line.source == workload && line.class == Class::Ok).count()
+    }
+
     /// Acknowledged, failed, unknown operations up to now, for the progress on the terminal.
     pub fn counts(&self) -> [usize; 3] {
         let kept = self.kept();

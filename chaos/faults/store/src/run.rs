@@ -11,11 +11,11 @@ use std::{
 
 use keelstone_chaos_bed::{clock, Bed, BedOptions, Failure, Outcome};
 use rand::{rngs::SmallRng, Rng, SeedableRng};
-use tokio::task::JoinHandle;
+use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{
     cluster::Cluster,
-    constants::{HEAL_TIME_MAX, PAUSE, READY_TIME_MAX},
+    constants::{HEAL_TIME_MAX, OVERTIME_MAX, PAUSE, POLL, READY_TIME_MAX},
     ending,
     nemeses::Nemesis,
     record::{Line, Recorder},
@@ -94,6 +94,7 @@ pub async fn run_paced(options: &Options, pause: Duration) -> Outcome<Recorded> 
     }
     let clients = Clients::start(&cluster, options, pause, &recorder)?;
     let struck = strike(&cluster, &schedule, &nemeses, &recorder).await;
+    overtime(&options.workloads, &recorder).await;
     let actors = clients.stop().await;
     struck?;
     let healed = heal(&cluster, &recorder).await;
@@ -187,6 +188,15 @@ async fn live(workload: Arc<dyn Workload>, mut actor: Actor, pause: Duration, st
         tokio::time::sleep(pause.mul_f64(share)).await;
     }
     actor
+}
+
+/// A short run on a busy machine can end a few operations before its verdict would count.
+async fn overtime(workloads: &[Arc<dyn Workload>], recorder: &Recorder) {
+    let is_short = |workload: &Arc<dyn Workload>| recorder.acknowledged(workload.name()) < workload.acknowledged_min();
+    let deadline = Instant::now() + OVERTIME_MAX;
+    while workloads.iter().any(is_short) && Instant::now() < deadline {
+        tokio::time::sleep(POLL).await;
+    }
 }
 
 /// The faults are over: each member that does not run is started, and every member must serve.
