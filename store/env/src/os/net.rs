@@ -1,6 +1,7 @@
-use std::{io, path::Path};
+use std::{io, net::Shutdown, path::Path};
 
 use async_trait::async_trait;
+use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 
 use crate::{BoxedIo, Listener, Net};
@@ -40,5 +41,26 @@ impl Listener for OsListener {
 
     fn address(&self) -> String {
         self.0.local_addr().map_or_else(|_| String::new(), |a| a.to_string())
+    }
+}
+
+impl Drop for OsListener {
+    /// Closing does not free the port while another thread spawns a process, which has a copy of the socket until its `exec`.
+    fn drop(&mut self) {
+        let _ = SockRef::from(&self.0).shutdown(Shutdown::Read);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dropped_listener_frees_its_port_although_its_socket_has_a_copy() {
+        // No other test uses this address, so none can take the port.
+        let listener = OsListener(TcpListener::bind("127.0.7.1:0").await.unwrap());
+        let (address, _copy) = (listener.address(), SockRef::from(&listener.0).try_clone().unwrap());
+        drop(listener);
+        OsNet.bind(&address).await.unwrap();
     }
 }

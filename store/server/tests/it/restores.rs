@@ -10,7 +10,7 @@ use keelstone_backup::archive::{read_progress, Folder, Lineage, RecorderOptions,
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{Env, WallClock};
 use keelstone_etcd_api::pb;
-use keelstone_store_server::{InitialMember, Restore, RunningStore, StoreConfig, StoreError, StoreServer};
+use keelstone_store_server::{InitialMember, Restore, RunningStore, StoreConfig, StoreServer};
 use tempfile::TempDir;
 
 use crate::common::{etcd::free_ports, get, put};
@@ -56,20 +56,7 @@ impl Disk {
     }
 
     async fn start(&self) -> RunningStore {
-        self.try_start().await.unwrap()
-    }
-
-    /// Waits for the member's port. A process that another test is spawning can hold a copy of the last listener.
-    async fn try_start(&self) -> Result<RunningStore, StoreError> {
-        let deadline = Env::os().now() + TIME_MAX;
-        loop {
-            match StoreServer::start(Env::os(), self.0.clone(), self.engine()).await {
-                Err(StoreError::Listen { .. }) if Env::os().now() < deadline => {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-                started => return started,
-            }
-        }
+        StoreServer::start(Env::os(), self.0.clone(), self.engine()).await.unwrap()
     }
 
     async fn restore(&self, restore: &Restore) {
@@ -81,7 +68,7 @@ impl Disk {
         let member = self.start().await;
         until("the old member stops", || member.status().failed.is_some()).await;
         member.shutdown().await;
-        let refused = self.try_start().await.err().unwrap().to_string();
+        let refused = StoreServer::start(Env::os(), self.0.clone(), self.engine()).await.err().unwrap().to_string();
         assert!(refused.contains("has replaced this member's cluster"), "{refused}");
     }
 
