@@ -35,14 +35,22 @@ pub struct Certificate {
     pub(crate) key_id: Vec<u8>,
 }
 
-/// Each block of a PEM text. As in Go, malformed blocks and the text between blocks are skipped.
+/// Each block of a PEM text, or none if one is malformed: in a damaged file, no certificate may take another's place.
 pub fn certificates(text: &[u8]) -> Vec<Result<Certificate, CertificateError>> {
-    let read = |block: &Pem| match block.tag() {
+    pem::parse_many(text).unwrap_or_default().iter().map(read).collect()
+}
+
+/// Each block of a PEM text in an API object. As in Kubernetes, malformed blocks are skipped.
+pub fn certificates_lossy(text: &[u8]) -> Vec<Result<Certificate, CertificateError>> {
+    blocks(text).iter().map(read).collect()
+}
+
+fn read(block: &Pem) -> Result<Certificate, CertificateError> {
+    match block.tag() {
         LABEL if block.headers().iter().next().is_some() => Err(CertificateError::Headers),
         LABEL => Certificate::from_der(block.contents()),
         other => Err(CertificateError::Label(other.to_owned())),
-    };
-    blocks(text).iter().map(read).collect()
+    }
 }
 
 /// The well-formed blocks of a PEM text.
@@ -117,9 +125,11 @@ mod tests {
         let (authority, leaf) = (made(IsCa::Ca(BasicConstraints::Unconstrained)), made(IsCa::NoCa));
         let key = KeyPair::generate().unwrap().serialize_pem();
         let malformed = "-----BEGIN CERTIFICATE-----\n?\n-----END CERTIFICATE-----\n-----BEGIN CERTIFICATE-----\n";
-        let found = certificates(format!("text\n{authority}\n{malformed}{leaf}{key}").as_bytes());
+        let found = certificates_lossy(format!("text\n{authority}\n{malformed}{leaf}{key}").as_bytes());
         assert!(found[0].as_ref().unwrap().is_authority && !found[1].as_ref().unwrap().is_authority);
         assert_eq!(found[2], Err(CertificateError::Label("PRIVATE KEY".into())));
+        assert_eq!(certificates(format!("text\n{authority}{leaf}{key}").as_bytes()), found);
+        assert_eq!(certificates(format!("{malformed}{authority}").as_bytes()), []);
         assert_eq!(certificates(b"nothing"), []);
     }
 }

@@ -13,7 +13,7 @@ mod sec1;
 
 pub use alt_names::AltNames;
 pub use authority::{public_key_pem, Authority, AuthorityError, Terms};
-pub use certificate::{certificates, Certificate, CertificateError};
+pub use certificate::{certificates, certificates_lossy, Certificate, CertificateError};
 pub use constants::USAGES;
 pub use key::{KeyKind, PublicKey};
 pub use new_key::NewKey;

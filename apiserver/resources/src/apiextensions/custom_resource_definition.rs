@@ -149,7 +149,7 @@ impl Resource for CustomResourceDefinitions {
 
 fn has_invalid_ca(definition: &Value) -> bool {
     let bundle = BASE64_STANDARD.decode(text(definition, CA_BUNDLE)).unwrap_or_default();
-    !bundle.is_empty() && !keelstone_pki::certificates(&bundle).iter().any(Result::is_ok)
+    !bundle.is_empty() && !keelstone_pki::certificates_lossy(&bundle).iter().any(Result::is_ok)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{Engine, BASE64_STANDARD};
 use keelstone_machinery::{field::Causes, meta, validation, ResourceInfo, SubresourceInfo};
-use keelstone_pki::{certificates, CertificateError, Request, USAGES};
+use keelstone_pki::{certificates_lossy, CertificateError, Request, USAGES};
 use keelstone_registry::{Column, WriteContext};
 use serde_json::{json, Value};
 
@@ -183,7 +183,7 @@ fn check_certificate(object: &Value, causes: &mut Causes) {
     if is_empty(object, "status.certificate") {
         return;
     }
-    let found = certificates(&BASE64_STANDARD.decode(text(object, "status.certificate")).unwrap_or_default());
+    let found = certificates_lossy(&BASE64_STANDARD.decode(text(object, "status.certificate")).unwrap_or_default());
     let wrong = match found.iter().find_map(|certificate| certificate.as_ref().err()) {
         None if !found.is_empty() => return,
         None => "must contain at least one CERTIFICATE PEM block".to_owned(),

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::{field::Causes, validation, ResourceInfo};
-use keelstone_pki::{certificates, CertificateError};
+use keelstone_pki::{certificates_lossy, CertificateError};
 use keelstone_registry::Column;
 use serde_json::Value;
 
@@ -56,7 +56,7 @@ fn check(object: &Value, causes: &mut Causes) {
 
 fn wrong_anchors(bundle: &str) -> Vec<String> {
     let (mut wrong, mut anchors) = (Vec::new(), BTreeMap::<Vec<u8>, Vec<usize>>::new());
-    for (index, entry) in certificates(bundle.as_bytes()).into_iter().enumerate() {
+    for (index, entry) in certificates_lossy(bundle.as_bytes()).into_iter().enumerate() {
         match entry {
             Ok(certificate) if certificate.is_authority => anchors.entry(certificate.der).or_default().push(index),
             Ok(_) => wrong.push(format!("entry {index} does not have the CA bit set")),

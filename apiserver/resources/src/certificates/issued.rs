@@ -1,7 +1,7 @@
 //! The rules of a pod's certificate as its signer hands it over.
 
 use keelstone_machinery::field::Causes;
-use keelstone_pki::{certificates, Certificate, PublicKey};
+use keelstone_pki::{certificates_lossy, Certificate, PublicKey};
 use serde_json::Value;
 
 use crate::check;
@@ -25,7 +25,7 @@ pub fn check(now_unix_s: i64, object: &Value, key: Option<&PublicKey>, causes: &
     if chain.len() > CHAIN_BYTES_MAX {
         return check::too_long(causes, CHAIN, CHAIN_BYTES_MAX);
     }
-    let found = certificates(chain.as_bytes());
+    let found = certificates_lossy(chain.as_bytes());
     let refuse =
         |causes: &mut Causes, path: &str, detail: &str| check::invalid(causes, path, &"<value omitted>".into(), detail);
     let leaf = match found.first() {

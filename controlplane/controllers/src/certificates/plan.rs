@@ -5,7 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
-use keelstone_pki::{certificates, Request};
+use keelstone_pki::{certificates_lossy, Request};
 
 use super::rules;
 use crate::{
@@ -76,7 +76,7 @@ fn rest(
     let decisions = conditions.iter().filter(|c| matches!(c.type_.as_str(), "Approved" | "Denied" | "Failed"));
     let shortest = decisions.map(of_condition).min();
     let left = shortest.unwrap_or_else(|| left(request.metadata.creation_timestamp.as_ref(), open));
-    let issued = certificate.and_then(|text| certificates(text).into_iter().next()?.ok());
+    let issued = certificate.and_then(|text| certificates_lossy(text).into_iter().next()?.ok());
     match issued {
         Some(issued) if issued.not_after_unix_s < now.as_second() => Duration::ZERO,
         _ => left,

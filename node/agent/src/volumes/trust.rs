@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use k8s_openapi::api::{certificates::v1::ClusterTrustBundle, core::v1::ClusterTrustBundleProjection};
 use keelstone_client::Object;
 use keelstone_machinery::selector::LabelSelector;
-use keelstone_pki::certificates;
+use keelstone_pki::certificates_lossy;
 use serde_json::json;
 
 use crate::materials::MaterialError;
@@ -34,7 +34,7 @@ pub fn anchors(
             None => "combination of signerName and labelSelector matched zero ClusterTrustBundles".into(),
         }));
     }
-    let all = found.iter().flat_map(|bundle| certificates(bundle.spec.trust_bundle.as_bytes()));
+    let all = found.iter().flat_map(|bundle| certificates_lossy(bundle.spec.trust_bundle.as_bytes()));
     Ok(all.flatten().map(|certificate| certificate.to_pem()).collect::<BTreeSet<_>>().into_iter().collect())
 }
 
