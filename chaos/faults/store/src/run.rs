@@ -11,7 +11,7 @@ use std::{
 
 use keelstone_chaos_bed::{clock, Bed, BedOptions, Failure, Outcome};
 use rand::{rngs::SmallRng, Rng, SeedableRng};
-use tokio::{task::JoinHandle, time::Instant};
+use tokio::task::JoinHandle;
 
 use crate::{
     cluster::Cluster,
@@ -94,7 +94,9 @@ pub async fn run_paced(options: &Options, pause: Duration) -> Outcome<Recorded> 
     }
     let clients = Clients::start(&cluster, options, pause, &recorder)?;
     let struck = strike(&cluster, &schedule, &nemeses, &recorder).await;
-    overtime(&options.workloads, &recorder).await;
+    if struck.is_ok() {
+        overtime(&options.workloads, &recorder).await;
+    }
     let actors = clients.stop().await;
     struck?;
     let healed = heal(&cluster, &recorder).await;
@@ -192,10 +194,12 @@ async fn live(workload: Arc<dyn Workload>, mut actor: Actor, pause: Duration, st
 
 /// A short run on a busy machine can end a few operations before its verdict would count.
 async fn overtime(workloads: &[Arc<dyn Workload>], recorder: &Recorder) {
-    let is_short = |workload: &Arc<dyn Workload>| recorder.acknowledged(workload.name()) < workload.acknowledged_min();
-    let deadline = Instant::now() + OVERTIME_MAX;
-    while workloads.iter().any(is_short) && Instant::now() < deadline {
-        tokio::time::sleep(POLL).await;
+    let reaches = |divisor: usize| {
+        workloads.iter().all(|one| recorder.acknowledged(one.name()) >= one.acknowledged_min() / divisor)
+    };
+    // Operations without faults must not make up most of the minimum. The verdict reports a workload that stays short.
+    if reaches(2) {
+        let _ = keelstone_env::eventually(OVERTIME_MAX, POLL, || std::future::ready(reaches(1))).await;
     }
 }
 
