@@ -657,8 +657,8 @@ SEEDS_PARITY ?= 1..500
 LEVEL ?= api
 
 ## Compare Keelstone with Kubernetes on generated programs (root, Go)
-## Options: LEVEL=api (or controllers, node) SEEDS_PARITY=1..500 PROGRAM=path
-## FLAGS='--shrink 10' COVER=1
+## Options: LEVEL=api (or admission, controllers, node) SEEDS_PARITY=1..500
+## PROGRAM=path FLAGS='--shrink 10' COVER=1
 parity: deps
 	@$(call programs,keelstone keelstone-parity)
 	@$(WITH_ETCD) && COVER=$(COVER) $(SCRIPTS)/parity $(BIN)/keelstone-parity $(LEVEL) $(DIR)/parity \

@@ -28,13 +28,20 @@ pub struct Pair<'a> {
     ours: &'a dyn Server,
     theirs: &'a dyn Server,
     webhook: &'a Webhook,
+    generate: fn(u64) -> Program,
     /// The number of runs so far, which makes their namespaces unique.
     runs: AtomicU64,
 }
 
 impl<'a> Pair<'a> {
     pub fn new(ours: &'a dyn Server, theirs: &'a dyn Server, webhook: &'a Webhook) -> Self {
-        Self { ours, theirs, webhook, runs: AtomicU64::new(0) }
+        Self { ours, theirs, webhook, generate: generate::program, runs: AtomicU64::new(0) }
+    }
+
+    /// Its programs run under admission webhooks and policies.
+    #[must_use]
+    pub fn with_admission(self) -> Self {
+        Self { generate: generate::admission::program, ..self }
     }
 }
 
@@ -43,8 +50,8 @@ impl Level for Pair<'_> {
     type Program = Program;
     const EXTENSION: &'static str = "http";
 
-    fn program(seed: u64) -> Program {
-        generate::program(seed)
+    fn program(&self, seed: u64) -> Program {
+        (self.generate)(seed)
     }
 
     /// First whole steps, then the parts of each body, each before those within it.
@@ -120,6 +127,7 @@ impl Level for Pair<'_> {
                 theirs: &worded,
                 before,
                 definition: &definition,
+                has_mutators: program.setup.iter().any(|step| meta::kind(&step.body).starts_with("Mutating")),
                 differences: &differences,
             };
             let divergence = intended::hidden_divergence(&mismatch);

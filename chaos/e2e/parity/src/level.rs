@@ -14,7 +14,7 @@ pub trait Level {
     const EXTENSION: &str;
 
     /// The same seed gives the same program, until the generator changes.
-    fn program(seed: u64) -> Self::Program;
+    fn program(&self, seed: u64) -> Self::Program;
 
     /// The programs with one part less, in the order in which shrinking tries them.
     fn smaller(program: &Self::Program) -> impl Iterator<Item = Self::Program>;

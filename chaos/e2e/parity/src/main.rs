@@ -43,8 +43,8 @@ const THEIR_CONTROLLER_FLAGS: [&str; 5] = [
 const API_PROGRAMS_PER_START_MAX: usize = 2_000;
 const CONTROLLER_PROGRAMS_PER_START_MAX: usize = 250;
 const API_JOBS: u8 = 8;
-/// These programs mostly wait.
-const CONTROLLER_JOBS: u8 = 16;
+/// The programs of admission and of the controllers mostly wait.
+const WAITING_JOBS: u8 = 16;
 /// The pods of this many programs fit on a node with two CPUs.
 const NODE_JOBS: u8 = 6;
 
@@ -70,7 +70,7 @@ struct Arguments {
     /// The number of differences to shrink; the others are written as they were found
     #[arg(long, default_value_t = 10)]
     shrink: usize,
-    /// The number of programs that run concurrently [default: 8 for `api`, 16 for `controllers`, 6 for `node`]
+    /// The number of programs that run concurrently [default: 8 for `api`, 16 for `admission` and `controllers`, 6 for `node`]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     /// For `api`: run only the seeds whose programs write one of these kinds. The custom kinds are `Thing` and `ChangingThing`
@@ -87,6 +87,7 @@ struct Arguments {
 #[derive(Clone, Copy, ValueEnum)]
 enum Level {
     Api,
+    Admission,
     Controllers,
     Node,
 }
@@ -107,10 +108,10 @@ impl Arguments {
 fn main() -> ExitCode {
     let arguments = &Arguments::parse();
     let outcome = match arguments.level {
-        Level::Controllers | Level::Node if !arguments.kinds.is_empty() => {
+        Level::Admission | Level::Controllers | Level::Node if !arguments.kinds.is_empty() => {
             Err(Failure::impossible("--kinds selects only programs of the level `api`: remove it"))
         }
-        Level::Api => isolation::leave_network().and_then(|()| block_on(compare_apis(arguments))),
+        Level::Api | Level::Admission => isolation::leave_network().and_then(|()| block_on(compare_apis(arguments))),
         Level::Controllers => isolation::leave_network().and_then(|()| block_on(compare_controllers(arguments))),
         Level::Node => isolation::enter().and_then(|work| block_on(compare_nodes(arguments, work.path()))),
     };
@@ -128,19 +129,21 @@ fn block_on(comparison: impl Future<Output = Outcome<()>>) -> Outcome<()> {
 }
 
 async fn compare_apis(arguments: &Arguments) -> Outcome<()> {
-    let (mut search, env) = (arguments.search(API_JOBS), Env::os());
+    let has_admission = matches!(arguments.level, Level::Admission);
+    let (mut search, env) = (arguments.search(if has_admission { WAITING_JOBS } else { API_JOBS }), Env::os());
     let webhook = Webhook::start(&env).await?;
     for seeds in arguments.batches(API_PROGRAMS_PER_START_MAX) {
         let (ours, theirs) = start_servers(arguments).await?;
         let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
         let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
-        search.check(&Pair::new(&ours, &theirs, &webhook), seeds).await?;
+        let pair = Pair::new(&ours, &theirs, &webhook);
+        search.check(&if has_admission { pair.with_admission() } else { pair }, seeds).await?;
     }
     conclude(&search, arguments)
 }
 
 async fn compare_controllers(arguments: &Arguments) -> Outcome<()> {
-    let (mut search, env) = (arguments.search(CONTROLLER_JOBS), Env::os());
+    let (mut search, env) = (arguments.search(WAITING_JOBS), Env::os());
     let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
     for seeds in arguments.batches(CONTROLLER_PROGRAMS_PER_START_MAX) {
         let (mut ours, mut theirs) = start_servers(arguments).await?;

@@ -42,7 +42,7 @@ impl Search {
     pub async fn check<L: Level>(&mut self, level: &L, seeds: impl Iterator<Item = u64>) -> io::Result<()> {
         let name = |seed: u64| format!("seed-{seed}");
         let check = |seed| async move {
-            let verdict = until_valid(seed, async || level.check(&L::program(seed), &name(seed)).await).await;
+            let verdict = until_valid(seed, async || level.check(&level.program(seed), &name(seed)).await).await;
             verdict.map(|verdict| (seed, verdict)).map_err(|error| io::Error::other(format!("seed {seed}: {error}")))
         };
         let mut verdicts = stream::iter(seeds).map(check).buffer_unordered(self.jobs);

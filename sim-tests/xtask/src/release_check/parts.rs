@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::released::names::make_targets;
 
 /// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 23] = [
+const CHECKS: [(&str, &str); 24] = [
     ("test", "test"),
     ("audit", "audit"),
     ("conformance", "conformance"),
@@ -16,6 +16,7 @@ const CHECKS: [(&str, &str); 23] = [
     ("differential", "differential"),
     ("parity-api", "parity LEVEL=api SEEDS_PARITY=@00000..@19999"),
     ("parity-api-focused", "parity LEVEL=api SEEDS_PARITY=@000000000000..@000000004999"),
+    ("parity-admission", "parity LEVEL=admission SEEDS_PARITY=@000..@999"),
     ("parity-controllers", "parity LEVEL=controllers SEEDS_PARITY=@0000..@1999"),
     // Shrinking one node program can take longer than running all of them.
     ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),

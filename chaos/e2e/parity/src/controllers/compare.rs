@@ -38,6 +38,12 @@ static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
 static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners$|^/events/StatefulSet Normal SuccessfulUpdate$")
 });
+/// The places that change when a Deployment loses its last ReplicaSet.
+static LOST_HISTORY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(
+        r"^/(ReplicaSet|Pod) [^/]*$|^/(Deployment|PodDisruptionBudget) .*/status/|^/events/(ReplicaSet|PodDisruptionBudget) ",
+    )
+});
 
 pub struct Clusters {
     ours: Cluster,
@@ -93,7 +99,8 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
     } else if is_recreated && theirs.has_waiting_set() && all(|one| one.theirs.is_none() && ADOPTION.is_match(&one.at))
     {
         Some(CLAIMS)
-    } else if theirs.has_lost_history() && differences.iter().any(is_kept) {
+    } else if theirs.has_lost_history() && differences.iter().any(is_kept) && all(|one| LOST_HISTORY.is_match(&one.at))
+    {
         Some(PAUSED)
     } else {
         (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
@@ -105,7 +112,7 @@ impl Level for Clusters {
     type Program = Program;
     const EXTENSION: &str = "yaml";
 
-    fn program(seed: u64) -> Program {
+    fn program(&self, seed: u64) -> Program {
         generate::program(seed)
     }
 
@@ -135,5 +142,45 @@ impl Level for Clusters {
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         let runs = if meta::kind(&program.workload) == "DaemonSet" { DAEMON_SET_RUNS } else { RUNS };
         steps::check(self, program, name, runs).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::{json, Value};
+
+    use super::*;
+    use crate::controllers::state::Names;
+
+    /// Explains values that only we have at `places`, after a workload was created again.
+    fn explained(kind: &'static str, workload: Option<&Value>, places: &[&str]) -> Option<&'static str> {
+        let program = Program { workload: json!({"kind": kind}), steps: vec![Step::Recreate], ..generate::program(1) };
+        let objects = workload.iter().map(|object| (kind, Arc::new((*object).clone().into()))).collect();
+        let difference = |at: &&str| Difference { at: (*at).into(), ours: Some(true.into()), theirs: None };
+        let differences: Vec<_> = places.iter().map(difference).collect();
+        explain(&program, &State::new(&mut Names::new("seed-1-0"), objects, None), &differences)
+    }
+
+    #[test]
+    fn an_intended_difference_needs_its_state_and_hides_no_other() {
+        let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
+        let waiting = json!({"spec": {"podManagementPolicy": "OrderedReady", "replicas": 1}});
+        let paused = json!({"spec": {"paused": true, "revisionHistoryLimit": 0}});
+        for (kind, workload, place, sentence) in [
+            ("Job", Some(&stuck), "/Job w/0/status/conditions/Failed", SUSPENDED),
+            ("StatefulSet", Some(&waiting), "/PersistentVolumeClaim data-w-0/0/metadata/owners", CLAIMS),
+            ("Deployment", Some(&paused), "/ReplicaSet w-hash1", PAUSED),
+            ("Job", None, "/events/Job Normal SuccessfulCreate", LAST_EVENTS),
+        ] {
+            assert_eq!(explained(kind, workload, &[place]), Some(sentence));
+            assert_eq!(
+                explained(kind, workload, &[place, &format!("/{kind} w/0/metadata/labels")]),
+                None,
+                "{sentence}"
+            );
+            assert_eq!(explained(kind, Some(&json!({})), &[place]), None, "{sentence}");
+        }
     }
 }

@@ -32,10 +32,15 @@ pub(super) fn revisions(seed: u64, random: &mut StdRng) -> Vec<Kind> {
         let (designs, group) = (Design::revisions(random), format!("{NAMESPACE}.example.com"));
         return designs.iter().enumerate().map(|(index, one)| kind(random, one, (&group, CHANGING), index)).collect();
     }
+    vec![shared(seed)]
+}
+
+/// The custom kind that this seed shares with its neighbors.
+pub(super) fn shared(seed: u64) -> Kind {
     let number = seed / SEEDS_PER_DEFINITION;
     let random = &mut StdRng::seed_from_u64(number);
     let design = Design::new(random);
-    vec![kind(random, &design, (&format!("g{number}.example.com"), SHARED), 0)]
+    kind(random, &design, (&format!("g{number}.example.com"), SHARED), 0)
 }
 
 fn kind(random: &mut StdRng, design: &Design, (group, name): (&str, &str), revision: usize) -> Kind {

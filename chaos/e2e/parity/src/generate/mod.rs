@@ -1,5 +1,6 @@
 //! Makes a program from a seed: several managers write a few objects of one kind, in every way that the API offers.
 
+pub mod admission;
 mod definition;
 mod design;
 mod extras;
@@ -125,6 +126,10 @@ pub fn program(seed: u64) -> Program {
     let mut random = StdRng::seed_from_u64(seed);
     let revisions =
         built_in(&mut random).map_or_else(|| definition::revisions(seed, &mut random), |one| vec![one.clone()]);
+    program_for(seed, random, &revisions)
+}
+
+fn program_for(seed: u64, mut random: StdRng, revisions: &[Kind]) -> Program {
     let (kind, later) = (&revisions[0], &revisions[1..]);
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
     let setup = [vec![install("namespaces", &namespace)], kind.setup()].concat();

@@ -29,20 +29,25 @@ pub(super) fn restrict(random: &mut StdRng, schema: &mut Value) {
         let mut limits = match field["type"].as_str().unwrap_or_default() {
             "string" => vec![json!({"enum": ["x"]}), json!({"pattern": "^x"}), rule("self == 'x'")],
             "integer" | "number" => vec![json!({"maximum": 1}), json!({"multipleOf": 1}), rule("self <= oldSelf")],
-            "array" => vec![json!({"maxItems": 1}), rule("self.size() >= oldSelf.size()")],
+            "array" => vec![json!({"maxItems": 1}), rule("self.size() >= oldSelf.size()"), rule("self.size() < 2")],
             "object" if field["properties"].is_object() => {
                 vec![json!({"required": ["a"]}), json!({"maxProperties": 2}), rule("self == oldSelf")]
             }
             _ => continue,
         };
-        // A rule needs the types of all that it sees.
-        limits.retain(|limit| {
-            limit["x-kubernetes-validations"].is_null() || !field.to_string().contains("preserve-unknown")
-        });
+        limits.retain(|limit| limit["x-kubernetes-validations"].is_null() || has_type(field));
         if field["default"].is_null() && random.random_bool(LIMIT_CHANCE) {
             let limit = limits.swap_remove(random.random_range(0..limits.len()));
             limit.as_object().into_iter().flatten().for_each(|(key, value)| field[key] = value.clone());
         }
+    }
+}
+
+/// Whether a rule can be compiled for this schema: a list or a map needs the type of its items.
+fn has_type(schema: &Value) -> bool {
+    match schema.get("items").or(schema.get("additionalProperties")) {
+        Some(items) => has_type(items),
+        None => schema["type"].is_string() || schema["x-kubernetes-int-or-string"] == true,
     }
 }
 

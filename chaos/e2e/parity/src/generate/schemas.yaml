@@ -60,3 +60,5 @@
   template: [{m!: 1, n: *some}, {m!: 2, n: *some}]
 - schema: {type: object, maxProperties: 9, additionalProperties: {type: integer, x-kubernetes-validations: [{rule: self == oldSelf}]}}
   template: *plain
+- schema: {<<: *pair, x-kubernetes-preserve-unknown-fields: true, x-kubernetes-validations: [{rule: self == oldSelf}]}
+  template: {m!: 1, free!: {any: [x, x, y]}}

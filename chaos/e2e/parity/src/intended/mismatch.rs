@@ -37,6 +37,8 @@ pub(crate) struct Mismatch<'a> {
     pub before: &'a Value,
     /// The CustomResourceDefinition, once the program has changed it.
     pub definition: &'a Value,
+    /// Whether the program has a mutating webhook or policy.
+    pub has_mutators: bool,
     pub differences: &'a [Difference],
 }
 
@@ -104,7 +106,10 @@ impl Mismatch<'_> {
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
         let is_inexact = |cause: &Value| {
-            cause["reason"] == "FieldValueTypeInvalid" && self.codes.0 < 300 && self.has_sent("9007199254740992.0")
+            let stored = self.ours.pointer(&format!("/{}", text(&cause["field"]).replace('.', "/")));
+            cause["reason"] == "FieldValueTypeInvalid"
+                && stored.is_some_and(|number| *number == 1_i64 << 53)
+                && self.has_sent("9007199254740992.0")
         };
         self.codes.1 == 422
             && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause) || is_inexact(cause))
@@ -193,7 +198,10 @@ impl Mismatch<'_> {
     pub(super) fn conflicts_before_admission(&self) -> bool {
         let is_of_admission =
             |one: &Difference| one.theirs.as_ref().is_some_and(|all| all.to_string().contains("after mutating"));
-        self.codes == (409, 409) && self.differences.iter().all(is_of_admission)
+        let is_outdated = self.codes.0 == 409
+            && self.step.body["metadata"]["resourceVersion"] == "1"
+            && text(&self.ours["message"]).contains("has been modified");
+        self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators
     }
 
     /// After a strategic merge patch, Kubernetes omits the keys of maps from the path of an unknown field.

@@ -76,7 +76,7 @@ impl Level for Nodes {
     type Program = Program;
     const EXTENSION: &str = "yaml";
 
-    fn program(seed: u64) -> Program {
+    fn program(&self, seed: u64) -> Program {
         generate::program(seed)
     }
 

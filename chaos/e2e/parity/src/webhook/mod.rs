@@ -1,6 +1,7 @@
-//! The conversion webhook of all generated CustomResourceDefinitions.
-//!
-//! It needs no schema: `v2` differs from `v1` in that some fields of `spec` have a suffix.
+//! The server of the programs' webhooks. `${webhook}` converts, and `${webhook}/NAME` is an admission webhook.
+
+mod admission;
+mod conversion;
 
 use std::io;
 
@@ -11,17 +12,9 @@ use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use keelstone_env::{Env, ServerTls};
-use serde_json::{json, Value};
+use serde_json::Value;
 
-const SUFFIX: &str = "V2";
-
-/// The name in `v2` of a field of `spec`. About half of the names stay the same.
-pub(crate) fn name_in_v2(name: &str) -> String {
-    match name.starts_with(['a', 'c', 'e', 's']) {
-        true => format!("{name}{SUFFIX}"),
-        false => name.to_owned(),
-    }
-}
+pub(crate) use self::conversion::{convert, name_in_v2};
 
 pub struct Webhook {
     port: u16,
@@ -62,27 +55,14 @@ impl Webhook {
 }
 
 async fn serve(request: Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
+    let name = request.uri().path().strip_prefix("/convert/").map(str::to_owned);
     let body = request.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
     let mut review: Value = serde_json::from_slice(&body)?;
-    let mut asked = review["request"].take();
-    let mut objects = asked["objects"].take();
-    for object in objects.as_array_mut().into_iter().flatten() {
-        convert(object, asked["desiredAPIVersion"].as_str().unwrap_or_default());
-    }
-    review["response"] = json!({"uid": asked["uid"], "result": {"status": "Success"}, "convertedObjects": objects});
+    let asked = review["request"].take();
+    review["response"] = match name {
+        Some(name) => admission::respond(&name, &asked),
+        None => conversion::respond(asked),
+    };
     let response = Response::builder().header(header::CONTENT_TYPE, "application/json");
     response.body(review.to_string().into()).map_err(io::Error::other)
-}
-
-pub(crate) fn convert(object: &mut Value, api_version: &str) {
-    if object["apiVersion"] == api_version {
-        return;
-    }
-    object["apiVersion"] = api_version.into();
-    let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) else { return };
-    let rename = |name: &str| match api_version.ends_with("/v2") {
-        true => name_in_v2(name),
-        false => name.strip_suffix(SUFFIX).unwrap_or(name).to_owned(),
-    };
-    *spec = std::mem::take(spec).into_iter().map(|(name, value)| (rename(&name), value)).collect();
 }

@@ -1,0 +1,73 @@
+//! The admission webhooks. Each reports what it was sent in warnings, which reach the client and are compared.
+
+use base64::{engine::general_purpose::STANDARD, Engine};
+use serde_json::{json, Value};
+
+use crate::{generate::pointers, text};
+
+/// API servers shorten the warnings of a response that has too many characters in them.
+const ZEROS_MAX: usize = 6;
+
+/// The response of the webhook whose URL ends with `name`. Some act only on objects with the label `tier: y`.
+pub(super) fn respond(name: &str, request: &Value) -> Value {
+    let mut response = json!({"uid": request["uid"], "allowed": true, "warnings": report(name, request)});
+    let (metadata, spec) = (&request["object"]["metadata"], request["object"]["spec"].as_object());
+    let is_marked = metadata["labels"]["tier"] == "y";
+    let set = |map: &str, key: &str, value: &str| {
+        let mut all = metadata[map].clone();
+        all[key] = value.into();
+        json!({"op": "add", "path": format!("/metadata/{map}"), "value": all})
+    };
+    let operation = match name {
+        _ if metadata.is_null() => None,
+        "label" => Some(set("labels", "team", "y")),
+        "copy" => Some(set("annotations", "note", text(&metadata["labels"]["team"]))),
+        "limit" => Some(json!({"op": "add", "path": "/spec/containers/0/resources/limits", "value": {"cpu": "1"}})),
+        "drop" if is_marked => {
+            spec.and_then(|spec| spec.keys().max()).map(|key| json!({"op": "remove", "path": format!("/spec/{key}")}))
+        }
+        "move" if is_marked => Some(json!({"op": "add", "path": "/metadata/namespace", "value": "default"})),
+        _ => None,
+    };
+    if let Some(operation) = operation {
+        response["patch"] = STANDARD.encode(json!([operation]).to_string()).into();
+        response["patchType"] = "JSONPatch".into();
+    }
+    match name {
+        "deny" | "refuse" if is_marked => {
+            (response["allowed"], response["status"]) = (false.into(), json!({"code": 403}))
+        }
+        "fail" if is_marked => response = Value::Null,
+        _ => {}
+    }
+    response
+}
+
+fn report(name: &str, request: &Value) -> [String; 2] {
+    let places = [
+        "/operation",
+        "/subResource",
+        "/resource/group",
+        "/resource/version",
+        "/kind/version",
+        "/kind/kind",
+        "/requestKind/version",
+        "/object/apiVersion",
+        "/object/metadata/namespace",
+        "/oldObject/apiVersion",
+        "/options/kind",
+        "/options/fieldManager",
+    ];
+    let words = places.map(|place| request.pointer(place).map_or("", text)).join(",");
+    // Go writes some empty values and omits others, and patches and expressions rely on that.
+    let spec = &request["object"]["spec"];
+    let empty = [json!(null), json!({}), json!([]), json!(0), json!(false), json!("")];
+    let mut zeros = pointers(spec);
+    zeros.retain(|pointer| spec.pointer(pointer).is_some_and(|value| empty.contains(value)));
+    zeros.sort();
+    zeros.truncate(ZEROS_MAX);
+    [
+        format!("webhook {name} got {words},{}", request["dryRun"]),
+        format!("webhook {name} saw empty [{}]", zeros.join(" ")),
+    ]
+}
