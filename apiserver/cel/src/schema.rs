@@ -203,6 +203,14 @@ impl Schema {
         }
     }
 
+    /// The fields that tell the items of a list apart, if it has any.
+    pub(crate) fn keys(&self) -> &[String] {
+        match &self.shape {
+            Shape::List { style: ListStyle::Map(keys), .. } => keys,
+            _ => &[],
+        }
+    }
+
     /// The type of such values. Types of objects are named by their path.
     pub fn ty(&self, path: &str) -> Type {
         match &self.shape {

@@ -43,7 +43,7 @@ pub fn check(schema: &Schema, value: &Value, at: &Path, causes: &mut Causes) {
 }
 
 /// The key fields that tell an item of a list from the others.
-pub fn keys(schema: &Schema, item: &Value) -> Value {
+fn keys(schema: &Schema, item: &Value) -> Value {
     keys_by(schema, |name| item.get(name)).into()
 }
 

@@ -4,13 +4,11 @@ use keelstone_cel::formats;
 use keelstone_machinery::{
     facts::ListType,
     field::{Causes, Path, Step},
+    keyed_items::KeyedItems,
 };
 use serde_json::Value;
 
-use crate::{
-    lists,
-    schema::{Additional, Bounds, Schema},
-};
+use crate::schema::{Additional, Bounds, Schema};
 
 /// Above this, a float cannot hold every integer.
 const EXACT_FLOAT_MAX: f64 = ((1_u64 << 53) - 1) as f64;
@@ -35,7 +33,8 @@ fn is_unchanged(schema: &Schema, value: &Value, old: Option<&Value>) -> bool {
             new.len() == old.len() && new.iter().map(|(name, value)| (name.as_str(), value)).all(is_kept)
         }
         (Value::Array(new), Some(Value::Array(before)), Some(inner)) if schema.list == ListType::Map => {
-            new.len() == before.len() && new.iter().all(|item| is_unchanged(inner, item, old_item(schema, item, old)))
+            let old = KeyedItems::new(&schema.keys, old);
+            new.len() == before.len() && new.iter().all(|item| is_unchanged(inner, item, old.find(item)))
         }
         _ => old == Some(value),
     }
@@ -49,9 +48,10 @@ fn check_node(schema: &Schema, value: &Value, old: Option<&Value>, at: &Step, ca
             Value::String(text) => check_text(schema, text, at, causes),
             Value::Number(_) => check_number(schema, value, at, causes),
             Value::Array(list) => {
+                let old = KeyedItems::new(&schema.keys, old);
                 for (index, item) in list.iter().enumerate() {
                     if let Some(inner) = &schema.items {
-                        check(inner, item, old_item(schema, item, old), &Step::Index(at, index), causes);
+                        check(inner, item, old.find(item), &Step::Index(at, index), causes);
                     }
                 }
                 let (count, bounds) = (list.len(), schema.checks.items);
@@ -64,15 +64,6 @@ fn check_node(schema: &Schema, value: &Value, old: Option<&Value>, at: &Step, ca
     if let Value::Object(_) = value {
         check_fields(schema, value, old, at, causes);
     }
-}
-
-/// The same item before an update; only lists with keys can tell.
-fn old_item<'a>(schema: &Schema, item: &Value, old: Option<&'a Value>) -> Option<&'a Value> {
-    if schema.list != ListType::Map {
-        return None;
-    }
-    let keys = lists::keys(schema, item);
-    old?.as_array()?.iter().find(|old| lists::keys(schema, old) == keys)
 }
 
 fn type_of(value: &Value) -> &'static str {

@@ -14,6 +14,7 @@ pub mod field;
 pub mod gvk;
 pub mod history_header;
 pub mod kept;
+pub mod keyed_items;
 pub mod kubeconfig;
 pub mod lookup;
 pub mod meta;

@@ -11,6 +11,7 @@ use crate::{
 };
 use keelstone_machinery::{
     field::{quoted, Causes, Path},
+    keyed_items::KeyedItems,
     status::Cause,
 };
 
@@ -48,9 +49,21 @@ pub(super) fn check(root: &RuleTree, schema: Option<&Schema>, new: &Json, old: O
     state.found
 }
 
-impl<'a> Pair<'a> {
+impl Pair<'_> {
+    /// Stricter than `==` in a rule: only a list with keys may be reordered, and a field without a schema counts as changed.
     fn is_unchanged(&self) -> bool {
-        Value::of(self.new, self.schema).equals(&Value::of(self.old, self.schema))
+        let is_kept = |new, old: Option<_>, schema| old.is_some_and(|old| Self { new, old, schema }.is_unchanged());
+        let Some(schema) = self.schema else { return false };
+        match (self.new, self.old, &schema.shape) {
+            (Json::Object(new), Json::Object(old), _) => {
+                new.len() == old.len() && new.iter().all(|(name, new)| is_kept(new, old.get(name), schema.field(name)))
+            }
+            (Json::Array(new), Json::Array(old), Shape::List { style: ListStyle::Map(keys), .. }) => {
+                let before = KeyedItems::new(keys, Some(self.old));
+                new.len() == old.len() && new.iter().all(|new| is_kept(new, before.find(new), schema.items()))
+            }
+            (new, old, _) => new == old,
+        }
     }
 }
 
@@ -90,8 +103,9 @@ impl State {
         }
         if let (Some(items), Json::Array(list)) = (&tree.items, new) {
             let item_schema = schema.and_then(Schema::items);
+            let before = KeyedItems::new(schema.map_or(&[], Schema::keys), old);
             for (index, item) in list.iter().enumerate() {
-                let old = old.and_then(|old| counterpart(schema, item, old));
+                let old = before.find(item);
                 let pair = old.map(|old| Pair { new: item, old, schema: item_schema });
                 self.walk(items, item_schema, &at.index(index), item, old, origin.part(pair))?;
             }
@@ -250,11 +264,4 @@ fn add(causes: &mut Causes, rule: &Rule, tree: &RuleTree, at: &Path, new: &Json,
 
 fn shown(cause: &Cause) -> String {
     format!("{}: {}", cause.field, cause.message)
-}
-
-/// The item that this one was before: only lists with keys can tell.
-fn counterpart<'a>(schema: Option<&Schema>, item: &Json, old: &'a Json) -> Option<&'a Json> {
-    let Some(Schema { shape: Shape::List { style: ListStyle::Map(keys), .. }, .. }) = schema else { return None };
-    let same = |other: &&Json| keys.iter().all(|key| other.get(key) == item.get(key));
-    old.as_array()?.iter().find(same)
 }

@@ -144,7 +144,14 @@ impl<'a> Map<'a> {
             (Some(a), Some(b)) => a.equals(&b),
             (a, b) => a.is_none() && b.is_none(),
         };
-        self.len() == other.len() && self.keys().into_iter().all(same)
+        self.len() == other.len() && self.keys().into_iter().all(same) && self.has_same_unknown(other)
+    }
+
+    /// Expressions cannot name the unknown fields that a schema preserves. As in Kubernetes, those that both have count.
+    fn has_same_unknown(&self, other: &Map) -> bool {
+        let (Self::Json(own, Some(schema)), Map::Json(other, _)) = (self, other) else { return true };
+        let mut unknown = own.iter().filter(|(name, _)| schema.field(name).is_none());
+        unknown.all(|(name, value)| other.get(name).is_none_or(|other| other == value))
     }
 }
 
