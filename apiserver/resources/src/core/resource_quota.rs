@@ -125,7 +125,8 @@ fn check_amounts(object: &Value, list: &str, causes: &mut Causes) {
             check::invalid(causes, &path, &name, "must be a standard resource for quota");
         }
         // The status repeats amounts that an earlier release may have accepted.
-        let is_whole = COUNTED.contains(&name.as_str()) || list == "spec.hard" && validate::is_whole(name);
+        let is_repeated = list != "spec.hard" && object["spec"]["hard"][name] == *amount;
+        let is_whole = COUNTED.contains(&name.as_str()) || validate::is_whole(name) && !is_repeated;
         check::amount(causes, &path, amount, is_whole);
     }
 }
