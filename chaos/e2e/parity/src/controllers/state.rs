@@ -40,8 +40,8 @@ const THEIR_RACES: [&str; 3] = [
     "PodDisruptionBudget Warning CalculateExpectedPodCountFailed",
     "StatefulSet Warning FailedUpdate",
 ];
-/// Because of [`BUDGETS`], we can report this before a relabeled pod has been replaced.
-const OUR_RACE: &str = "PodDisruptionBudget Normal NoPods";
+/// Either side can report this before a deleted pod has been replaced, and we also for a relabeled one ([`BUDGETS`]).
+const NO_PODS: &str = "PodDisruptionBudget Normal NoPods";
 
 /// Programs set only times in the first hour of a year.
 static TIME: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"\d{4}-(?:01-01T00:(\d\d:\d\d)|[\d-]+T[\d:]+)Z"));
@@ -124,7 +124,10 @@ impl State {
     /// Gives each state the events that only a race has given the other.
     pub fn share_races(&mut self, theirs: &mut Self) {
         self.events.extend(THEIR_RACES.iter().filter_map(|event| theirs.events.get(*event).cloned()));
-        theirs.events.extend(self.events.get(OUR_RACE).cloned());
+        theirs.events.extend(self.events.get(NO_PODS).cloned());
+        // While no pod has the label that budgets select, we must report it too.
+        let has_pods = theirs.objects("Pod").any(|pod| meta::label(pod, "app") == Some("w"));
+        self.events.extend(theirs.events.get(NO_PODS).filter(|_| has_pods).cloned());
     }
 
     /// The case of [`SUSPENDED`]: kube-apiserver refuses to finish a Job that has no start time.
@@ -310,6 +313,17 @@ mod tests {
             [("Node", json!({"metadata": {"name": node}})), ("Pod", pod)]
         };
         state([revision(new), revision(old)].into_iter().chain(on_node(0)).chain(on_node(1)).collect())
+    }
+
+    #[test]
+    fn a_budget_without_pods_must_be_reported_only_at_rest() {
+        for (app, is_race) in [("w", true), ("other", false)] {
+            let pod = ("Pod", Arc::new(json!({"metadata": {"labels": {"app": app}}}).into()));
+            let [mut ours, mut theirs] = [(); 2].map(|()| State::new(&mut Names::new("seed"), vec![pod.clone()], None));
+            theirs.events.insert(NO_PODS.into());
+            ours.share_races(&mut theirs);
+            assert_eq!(ours.events == theirs.events, is_race);
+        }
     }
 
     #[test]
