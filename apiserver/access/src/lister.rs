@@ -42,6 +42,22 @@ pub trait Lister: Send + Sync + 'static {
         Ok(self.get(group, resource, namespace, name))
     }
 
+    /// One object in this version of its resource: from the cache, or else as [`Lister::get_fresh`] reads it.
+    ///
+    /// # Errors
+    /// As [`Lister::get_fresh`], or if a conversion webhook fails.
+    async fn get_in_version(&self, info: &ResourceInfo, namespace: &str, name: &str) -> ApiResult<Option<Listed>> {
+        self.get_fresh(info.group, info.plural, namespace, name).await
+    }
+
+    /// As [`Lister::list`], in this version of the resource.
+    ///
+    /// # Errors
+    /// If a conversion webhook fails.
+    async fn list_in_version(&self, info: &ResourceInfo, namespace: Option<&str>) -> ApiResult<Vec<Listed>> {
+        Ok(self.list(info.group, info.plural, namespace))
+    }
+
     /// The labels with these keys that a node has; none if there is no such node.
     ///
     /// # Errors

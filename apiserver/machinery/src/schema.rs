@@ -154,8 +154,11 @@ impl Schema {
         }
     }
 
-    /// Brings the result of an apply into the form of a decoded object.
-    pub(crate) fn finish_applied(&self, object: &mut Value) -> ApiResult<()> {
+    /// Brings the result of an apply into the form of a decoded object. A custom object keeps its nulls for validation.
+    ///
+    /// # Errors
+    /// 400 for a value of the wrong type.
+    pub fn finish_applied(&self, object: &mut Value) -> ApiResult<()> {
         let pruned = match &self.custom {
             Some(custom) => custom.prune_applied(object),
             // The configuration was checked, so an error here comes from a time that an older version stored.

@@ -125,7 +125,7 @@ pub fn has_same_status(schema: &Schema, new: &Value, old: &Value) -> bool {
 }
 
 /// Gives `new` the status of `old` if only their empty values differ.
-pub(crate) fn keep_same_status(schema: &Schema, new: &mut Value, old: &Value) {
+pub fn keep_same_status(schema: &Schema, new: &mut Value, old: &Value) {
     let is_respelled = new.get("status") != old.get("status") && has_same_status(schema, new, old);
     if let Some(new) = new.as_object_mut().filter(|_| is_respelled) {
         new.remove("status");

@@ -61,6 +61,11 @@ impl ResourceStore {
         Self { versions, ..self }
     }
 
+    /// All versions of the resource, also those that are not served. It may be empty if there is only one.
+    pub fn versions(&self) -> &[SharedResource] {
+        &self.versions
+    }
+
     pub(crate) fn in_version(&self, api_version: &str) -> Option<&SharedResource> {
         self.versions.iter().find(|version| version.info().gvk().api_version() == api_version)
     }
@@ -169,8 +174,11 @@ impl ResourceStore {
         ))
     }
 
-    /// Checks that the object has the kind, namespace and name of the URL, or leaves them out.
-    pub(crate) fn check_identity(&self, namespace: &str, name: Option<&str>, object: &mut Value) -> ApiResult<()> {
+    /// Checks that the object has the kind, namespace and name of the URL, and adds those that it leaves out.
+    ///
+    /// # Errors
+    /// 400 if one of them differs.
+    pub fn check_identity(&self, namespace: &str, name: Option<&str>, object: &mut Value) -> ApiResult<()> {
         let info = self.info();
         if !object.is_object() {
             return Err(ApiStatus::bad_request("the object provided is not a map"));

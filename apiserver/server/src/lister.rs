@@ -8,7 +8,7 @@ use keelstone_access::{
 };
 use keelstone_machinery::{
     gvk::{GroupResource, GroupVersionKind},
-    status::ApiResult,
+    status::{ApiResult, ApiStatus},
     ResourceInfo,
 };
 use keelstone_registry::Registry;
@@ -82,6 +82,13 @@ fn prefix(namespace: Option<&str>) -> String {
     namespace.map(|namespace| format!("{namespace}/")).unwrap_or_default()
 }
 
+async fn find(storage: &dyn Storage, key: &str, freshness: Freshness) -> ApiResult<Option<StoredObject>> {
+    match storage.get(key, freshness).await {
+        Err(error) if error.is_not_found() => Ok(None),
+        found => found.map(Some),
+    }
+}
+
 impl CacheLister {
     pub fn new(registry: Arc<Registry>) -> Self {
         let bindings = Arc::new(BindingIndex::default());
@@ -94,6 +101,11 @@ impl CacheLister {
         // Every group that access itself reads is served in version v1; the parameters of policies may be of any.
         let other = || self.registry.by_resource(&GroupResource { group: group.into(), resource: resource.into() });
         Some(self.registry.get(group, "v1", resource).or_else(other)?.storage().clone())
+    }
+
+    fn storage_in_version(&self, info: &ResourceInfo) -> ApiResult<Arc<dyn Storage>> {
+        let store = self.registry.get(info.group, info.version, info.plural).ok_or_else(ApiStatus::no_such_path)?;
+        Ok(store.storage().clone())
     }
 
     fn objects(&self, group: &str, resource: &str, namespace: Option<&str>) -> Vec<StoredObject> {
@@ -140,11 +152,22 @@ impl Lister for CacheLister {
         let Some(storage) = self.storage(group, resource) else {
             return Ok(None);
         };
-        match storage.get(&key(namespace, name), Freshness::Latest).await {
-            Ok(found) => Ok(Some(listed(resource, found))),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(find(&*storage, &key(namespace, name), Freshness::Latest).await?.map(|found| listed(resource, found)))
+    }
+
+    async fn get_in_version(&self, info: &ResourceInfo, namespace: &str, name: &str) -> ApiResult<Option<Listed>> {
+        let (storage, key) = (self.storage_in_version(info)?, key(namespace, name));
+        let found = match find(&*storage, &key, Freshness::Any).await? {
+            None => find(&*storage, &key, Freshness::Latest).await?,
+            cached => cached,
+        };
+        Ok(found.map(|found| listed(info.plural, found)))
+    }
+
+    async fn list_in_version(&self, info: &ResourceInfo, namespace: Option<&str>) -> ApiResult<Vec<Listed>> {
+        let options = ListOptions { freshness: Freshness::Any, ..ListOptions::default() };
+        let page = self.storage_in_version(info)?.list(&prefix(namespace), options).await?;
+        Ok(page.objects.into_iter().map(|object| listed(info.plural, object)).collect())
     }
 
     /// Every binding asks for them, so the node is not decoded.

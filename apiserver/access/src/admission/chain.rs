@@ -194,6 +194,7 @@ impl Admission {
             pod_defaults::check_class(request, object, old, &self.lister)?;
             runtime_class::check(request, object, &self.lister).await?;
             pod_resize::check(request, object, old, &self.lister).await?;
+            self.policies.check_author(request, object, old).await?;
         }
         ingress_proxy::check(request, object, old)?;
         claim_resize::check(request, object, old, &self.lister)?;

@@ -21,7 +21,7 @@ pub fn is_exempt(request: &Request) -> bool {
     request.group == CONFIGURATIONS || REVIEWS.contains(&(request.group.as_str(), request.resource.as_str()))
 }
 
-/// True if a rule (operations, API groups and versions, resources, scope) is about this request, taken as one for
+/// True if a rule (operations, API groups and versions, resources, names, scope) is about this request, taken as one for
 /// `resource`: its own, or the same resource in another version.
 pub fn rule(rule: &Value, request: &Request, resource: &GroupVersionResource) -> bool {
     let names = |field: &str, wanted: &str| {
@@ -36,6 +36,9 @@ pub fn rule(rule: &Value, request: &Request, resource: &GroupVersionResource) ->
         && names("apiGroups", &resource.group)
         && names("apiVersions", &resource.version)
         && rule["resources"].as_array().into_iter().flatten().filter_map(Value::as_str).any(is_resource)
+        && rule["resourceNames"]
+            .as_array()
+            .is_none_or(|all| all.is_empty() || all.iter().any(|name| *name == request.name))
         && match rule["scope"].as_str() {
             Some("Namespaced") => !request.namespace.is_empty(),
             Some("Cluster") => request.namespace.is_empty(),
@@ -104,6 +107,7 @@ mod tests {
             ("apiGroups", json!(["apps"])),
             ("apiVersions", json!(["v2"])),
             ("resources", json!(["services", "pods/exec"])),
+            ("resourceNames", json!(["q", "*"])),
             ("scope", json!("Cluster")),
         ] {
             assert!(!takes(&given(&[(field, other)]), &pod), "{field}");

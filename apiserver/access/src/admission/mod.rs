@@ -27,6 +27,7 @@ mod rounds;
 mod runtime_class;
 mod signers;
 mod topology;
+pub mod versions;
 
 pub use chain::{Admission, Operation, Request};
 pub use config::{AdmissionConfig, OptionalPlugins};

@@ -5,23 +5,18 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_access::{
-    admission::{policy::Form, Notes, Operation as AccessOperation, Request},
+    admission::{Notes, Operation as AccessOperation, Request},
     Attributes,
 };
-use keelstone_machinery::{
-    gvk::GroupVersionKind,
-    meta,
-    schema::{FieldValidation, Schema},
-    status::ApiResult,
-};
+use keelstone_machinery::{gvk::GroupVersionKind, meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_storage::Phase;
 use serde_json::{json, Value};
 
-use super::{owners, Call};
+use super::{owners, versions::StoreVersions, Call};
 use crate::{
     allocate::ServiceAllocation,
-    webhook::{AdmissionInput, Rounds, Versions},
+    webhook::{AdmissionInput, Rounds},
 };
 
 /// The admission chain, and the allocation of a Service's addresses, for one request.
@@ -126,28 +121,6 @@ impl<'a> Hook<'a> {
         options
     }
 
-    /// Whether the request's object is of the resource's own kind.
-    fn is_own_kind(&self) -> bool {
-        self.request.kind == self.call.store.info().gvk()
-    }
-
-    fn schema(&self) -> Schema {
-        if self.is_own_kind() {
-            self.call.store.resource().schema()
-        } else {
-            Schema::from(self.request.kind.clone())
-        }
-    }
-
-    /// Prunes and defaults an object that a webhook or a policy has changed, as if a client had sent it.
-    fn finish(&self, object: &mut Value) -> ApiResult<()> {
-        self.schema().check_fields(object, &[], FieldValidation::Ignore)?;
-        if self.is_own_kind() {
-            self.call.store.resource().default(object);
-        }
-        Ok(())
-    }
-
     /// Releases allocations that the write did not use. A write with an unknown outcome may have taken
     /// effect, so its allocations are left to the repair loop.
     pub(super) async fn settle(&self, outcome: Result<&Value, u16>) {
@@ -159,56 +132,28 @@ impl<'a> Hook<'a> {
         }
     }
 
-    fn input<'r>(&'r self, request: &'r Request) -> AdmissionInput<'r> {
-        let (state, store) = (self.call.state, &self.call.store);
-        AdmissionInput {
-            request,
-            versions: Versions::of(request, store, &state.registry),
-            authorizer: &state.authorizer,
-        }
-    }
-
-    /// Calls the mutating admission webhooks. True if one changed the object.
-    async fn call_mutating_webhooks(
+    /// Runs the mutating plugins, policies and webhooks. True if a policy or a webhook changed the object.
+    async fn run_mutating(
         &self,
-        rounds: &mut Rounds,
         request: &Request,
         object: &mut Value,
         old: Option<&Value>,
         notes: &mut Notes,
     ) -> ApiResult<bool> {
-        let (webhooks, finish) = (&self.call.state.webhooks, |object: &mut Value| self.finish(object));
-        let input = self.input(request);
-        if !self.is_scale() {
-            return webhooks.mutate(rounds, &input, Some(object), old, &finish, notes).await;
+        let (state, versions) = (self.call.state, &StoreVersions::new(request, &self.call.store));
+        let input = AdmissionInput { request, versions, authorizer: &state.authorizer };
+        let (mut of_policies, mut of_webhooks) = (Rounds::default(), Rounds::default());
+        // Reinvocation: a changed object may need the additions of other mutators, so there can be a second round.
+        for is_changed in [false, true] {
+            state.admission.mutate(request, object, old).await?;
+            let by_policies =
+                state.admission.policies().mutate_in(versions, request, object, old, &mut of_policies).await?;
+            let by_webhooks = state.webhooks.mutate(&mut of_webhooks, &input, Some(object), old, notes).await?;
+            if !by_policies && !by_webhooks {
+                return Ok(is_changed);
+            }
         }
-        let (mut scale, old) = (self.as_admitted(object).into_owned(), old.map(|old| self.as_admitted(old)));
-        let changed = webhooks.mutate(rounds, &input, Some(&mut scale), old.as_deref(), &finish, notes).await?;
-        if changed {
-            *object = self.call.store.with_scale(self.call.name(), object, &scale)?;
-        }
-        Ok(changed)
-    }
-
-    /// Applies the MutatingAdmissionPolicies. True if one changed the object.
-    async fn apply_policies(
-        &self,
-        request: &Request,
-        object: &mut Value,
-        old: Option<&Value>,
-        rounds: &mut Rounds,
-    ) -> ApiResult<bool> {
-        let (policies, finish) = (self.call.state.admission.policies(), |object: &mut Value| self.finish(object));
-        let form = Form { schema: &self.schema(), finish: &finish };
-        if !self.is_scale() {
-            return policies.mutate(request, object, old, rounds, &form).await;
-        }
-        let (mut scale, old) = (self.as_admitted(object).into_owned(), old.map(|old| self.as_admitted(old)));
-        let changed = policies.mutate(request, &mut scale, old.as_deref(), rounds, &form).await?;
-        if changed {
-            *object = self.call.store.with_scale(self.call.name(), object, &scale)?;
-        }
-        Ok(changed)
+        Ok(true)
     }
 
     async fn run_validating(
@@ -219,19 +164,20 @@ impl<'a> Hook<'a> {
         notes: &mut Notes,
     ) -> ApiResult<()> {
         let (admission, webhooks) = (&self.call.state.admission, &self.call.state.webhooks);
-        let (is_deletion, input) = (request.operation == AccessOperation::Delete, self.input(request));
+        let versions = &StoreVersions::new(request, &self.call.store);
+        let input = AdmissionInput { request, versions, authorizer: &self.call.state.authorizer };
+        let is_deletion = request.operation == AccessOperation::Delete;
         // An eviction has passed webhooks and policies before it became a deletion.
         let calls_webhooks = !is_deletion || request.subresource.is_empty();
         if is_deletion && calls_webhooks {
-            let finish = |_: &mut Value| Ok(());
-            webhooks.mutate(&mut Rounds::default(), &input, None, old, &finish, notes).await?;
+            webhooks.mutate(&mut Rounds::default(), &input, None, old, notes).await?;
         }
         if request.operation != AccessOperation::Connect {
             admission.validate(request, object, old, notes).await?;
         }
         if calls_webhooks {
             let (object, old) = (object.map(|object| self.as_admitted(object)), old.map(|old| self.as_admitted(old)));
-            admission.policies().validate(request, object.as_deref(), old.as_deref(), notes).await?;
+            admission.policies().validate_in(versions, request, object.as_deref(), old.as_deref(), notes).await?;
             webhooks.validate(&input, object.as_deref(), old.as_deref(), notes).await?;
         }
         Ok(())
@@ -249,21 +195,28 @@ impl WriteHook for Hook<'_> {
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()> {
         let _timer = Phase::Admission.timer(&self.call.state.env);
         let request = self.request(operation, Some(object), old);
-        let (state, mut notes) = (self.call.state, Notes::default());
+        let (state, store, mut notes) = (self.call.state, &self.call.store, Notes::default());
         state.required_caches.admit(&state.env, &request).await?;
-        let (mut of_policies, mut of_webhooks) = (Rounds::default(), Rounds::default());
-        // Reinvocation: a changed object may need the additions of other mutators, so there can be a second round.
-        for _ in 0..2 {
-            state.admission.mutate(&request, object, old).await?;
-            let by_policies = self.apply_policies(&request, object, old, &mut of_policies).await?;
-            let by_webhooks = self.call_mutating_webhooks(&mut of_webhooks, &request, object, old, &mut notes).await?;
-            if !by_policies && !by_webhooks {
-                break;
-            }
+        // The body of a binding, an eviction or a token request need not name its namespace.
+        if operation == Operation::Create && !request.namespace.is_empty() && meta::namespace(object).is_empty() {
+            meta::set_namespace(object, &request.namespace);
         }
-        owners::dedup_admitted(object).into_iter().for_each(|warning| notes.warn(warning));
+        let (mut scale, seen_old) =
+            (self.is_scale().then(|| store.scale_of(object)), old.map(|old| self.as_admitted(old)));
+        let outcome =
+            self.run_mutating(&request, scale.as_mut().unwrap_or(object), seen_old.as_deref(), &mut notes).await;
         // The notes of an earlier attempt, which lost its compare-and-set, are replaced.
         *self.call.notes() = notes;
+        match (outcome?, scale) {
+            (true, Some(scale)) => *object = store.with_scale(self.call.name(), object, &scale)?,
+            // The URL decides where the object is stored. The validation of an update refuses another name.
+            (true, None) if request.kind == store.info().gvk() => {
+                let name = Some(self.call.name()).filter(|name| old.is_none() && !name.is_empty());
+                store.check_identity(&request.namespace, name, object)?;
+            }
+            _ => {}
+        }
+        self.call.warn(owners::dedup_admitted(object).into_iter().collect());
         // An allocation is kept under its Service's name, so it waits for a name that is still to be generated.
         let awaits_name = meta::name(object).is_empty() && !meta::generate_name(object).is_empty();
         if let Some(services) = self.services.as_ref().filter(|_| !awaits_name) {

@@ -23,6 +23,7 @@ mod scale;
 mod token;
 mod unreadable;
 mod update;
+mod versions;
 mod watch;
 
 use std::sync::{Arc, Mutex};

@@ -4,7 +4,11 @@ use std::{borrow::Cow, time::Duration};
 
 use futures::future::join_all;
 use keelstone_access::{
-    admission::{matching, Notes, Request},
+    admission::{
+        matching,
+        versions::{Version, Versions},
+        Notes, Request,
+    },
     authz::{Authorizer, Rights},
 };
 use keelstone_machinery::{
@@ -18,20 +22,17 @@ use super::{
     configurations::Hook,
     metrics::{Call, Outcome},
     review::{self, Answer},
-    Rounds, Version, Versions, Webhooks,
+    Rounds, Webhooks,
 };
 
 const MUTATION: &str = "mutation.webhook.admission.k8s.io/";
 const VALIDATION: &str = "validating.webhook.admission.k8s.io/";
 const FAILED_OPEN: &str = "failed-open.";
 
-/// Prunes and defaults an object that a webhook has patched.
-pub type Finish<'a> = &'a (dyn Fn(&mut Value) -> ApiResult<()> + Send + Sync);
-
 /// An admission request, with what it takes to convert it for webhooks and to evaluate their match conditions.
 pub struct AdmissionInput<'a> {
     pub request: &'a Request,
-    pub versions: Versions,
+    pub versions: &'a dyn Versions,
     pub authorizer: &'a Authorizer,
 }
 
@@ -67,7 +68,6 @@ impl Webhooks {
         input: &AdmissionInput<'_>,
         mut object: Option<&mut Value>,
         old: Option<&Value>,
-        finish: Finish<'_>,
         notes: &mut Notes,
     ) -> ApiResult<bool> {
         if matching::is_exempt(input.request) {
@@ -93,11 +93,7 @@ impl Webhooks {
                 let patched = patched(hook, &answer.patch, view.object.as_deref())?;
                 let version = view.version;
                 if let (Some(patched), Some(object)) = (patched, object.as_deref_mut()) {
-                    let own = input.versions.convert(Some(&patched), version, &input.versions.own).await?;
-                    let mut patched = own.unwrap_or(patched);
-                    finish(&mut patched).map_err(internal)?;
-                    mutated = patched != *object;
-                    *object = patched;
+                    mutated = input.versions.adopt(object, patched, version).await.map_err(internal)?;
                 }
             }
             let note = json!({"configuration": hook.configuration, "webhook": hook.name, "mutated": mutated});
@@ -157,15 +153,9 @@ impl Webhooks {
         object: Option<&'o Value>,
         old: Option<&'o Value>,
     ) -> ApiResult<Option<WebhookView<'v, 'o>>> {
-        let (request, versions) = (input.request, &input.versions);
+        let (request, versions) = (input.request, input.versions);
         let Some(version) = hook.wants(request, versions, object, old, &self.lister).await? else { return Ok(None) };
-        let mut shown = [object.map(Cow::Borrowed), old.map(Cow::Borrowed)];
-        for object in &mut shown {
-            if let Some(converted) = versions.convert(object.as_deref(), &versions.own, version).await? {
-                *object = Some(Cow::Owned(converted));
-            }
-        }
-        let [object, old] = shown;
+        let (object, old) = (versions.show(object, version).await?, versions.show(old, version).await?);
         let holds = |rights: &Rights<'_>| hook.holds(request, version, object.as_deref(), old.as_deref(), rights);
         let holds = input.authorizer.settle(holds).await?;
         Ok(holds.then_some(WebhookView { version, object, old }))

@@ -7,7 +7,12 @@ use std::{
 };
 
 use keelstone_access::{
-    admission::{matching, policy::PolicyAuthorizer, Request},
+    admission::{
+        matching,
+        policy::PolicyAuthorizer,
+        versions::{Version, Versions},
+        Request,
+    },
     authz::Authorize,
     Lister,
 };
@@ -20,7 +25,7 @@ use keelstone_machinery::{
 use keelstone_storage::Cacher;
 use serde_json::Value;
 
-use super::{target::Target, Version, Versions};
+use super::target::Target;
 
 const TIMEOUT_S_DEFAULT: u64 = 10;
 
@@ -88,14 +93,12 @@ impl Hook {
     pub async fn wants<'v>(
         &self,
         request: &Request,
-        versions: &'v Versions,
+        versions: &'v dyn Versions,
         object: Option<&Value>,
         old: Option<&Value>,
         lister: &Arc<dyn Lister>,
     ) -> ApiResult<Option<&'v Version>> {
-        let takes = |version: &&Version| self.rules.iter().any(|rule| matching::rule(rule, request, &version.resource));
-        let others = if self.is_exact { &[] } else { versions.others.as_slice() };
-        let Some(version) = std::iter::once(&versions.own).chain(others).find(takes) else { return Ok(None) };
+        let Some(version) = versions.matched(&self.rules, self.is_exact, request) else { return Ok(None) };
         let objects = self.objects.as_ref().map_err(Clone::clone)?;
         let namespaces = self.namespaces.as_ref().map_err(Clone::clone)?;
         let is_selected =
@@ -116,7 +119,7 @@ impl Hook {
         rights: &dyn Authorize,
     ) -> ApiResult<bool> {
         let Some(conditions) = &self.conditions else { return Ok(true) };
-        let review = request.to_review("", &version.resource, &version.kind);
+        let review = request.to_review("", &version.resource, version.kind());
         let (object, old) = (object.unwrap_or(&Value::Null), old.unwrap_or(&Value::Null));
         match conditions.matches(object, old, &review, &PolicyAuthorizer { user: &request.user, rbac: rights }) {
             Err(_) if self.fails_open => Ok(false),
@@ -165,10 +168,6 @@ impl Configurations {
 #[cfg(test)]
 mod tests {
     use keelstone_access::{authz::Rbac, FixedLister};
-    use keelstone_env::Env;
-    use keelstone_machinery::gvk::{GroupVersionKind, GroupVersionResource};
-    use keelstone_registry::Registry;
-    use keelstone_storage::testing::MemoryKv;
     use serde_json::json;
 
     use super::*;
@@ -195,37 +194,6 @@ mod tests {
         assert_eq!(names(), ["b3"]);
     }
 
-    #[tokio::test]
-    async fn a_request_is_seen_in_the_version_that_a_rule_names() {
-        let lister: Arc<dyn Lister> = Arc::new(FixedLister::default());
-        let cacher = Cacher::start(Env::os(), MemoryKv::new());
-        let registry = Registry::new(Env::os(), cacher.clone(), vec![&keelstone_resources::Deployments]);
-        let store = registry.get("apps", "v1", "deployments").unwrap();
-        let version = |version: &str| Version {
-            resource: GroupVersionResource::new("apps", version, "deployments"),
-            kind: GroupVersionKind::new("apps", version, "Deployment"),
-        };
-        let request = Request {
-            group: "apps".into(),
-            version: "v2".into(),
-            resource: "deployments".into(),
-            kind: version("v2").kind,
-            ..Request::default()
-        };
-        let seen = |change: &[(&str, Value)], others: Vec<Version>| {
-            let (hook, lister, request) = (Hook::read("c", 0, &hook(change)), &lister, &request);
-            let mut versions = Versions::of(request, &store, &registry);
-            versions.others = others;
-            async move { hook.wants(request, &versions, None, None, lister).await.unwrap().cloned() }
-        };
-        assert_eq!(seen(&[], vec![version("v1beta1"), version("v1")]).await, Some(version("v1")));
-        assert_eq!(seen(&[("matchPolicy", json!("Exact"))], vec![version("v1")]).await, None);
-        assert_eq!(seen(&[], vec![]).await, None);
-        let selector = json!({"matchLabels": {"a": "b"}});
-        assert_eq!(seen(&[("objectSelector", selector)], vec![version("v1")]).await, None);
-        cacher.shutdown();
-    }
-
     #[test]
     fn conditions_keep_a_webhook_from_being_called() {
         let rbac = Rbac::new(Arc::new(FixedLister::default()));
@@ -233,7 +201,7 @@ mod tests {
             let condition = json!([{"name": "c", "expression": expression}]);
             let hook = Hook::read("c", 0, &hook(&[("matchConditions", condition), ("failurePolicy", json!(policy))]));
             let (request, object) = (Request::default(), json!({"metadata": {"name": "skip-me"}}));
-            let version = Version { resource: request.group_version_resource(), kind: request.kind.clone() };
+            let version = Version::new(request.group_version_resource(), request.kind.clone().into());
             hook.holds(&request, &version, Some(&object), None, &rbac).map_err(|error| error.code)
         };
         assert_eq!(holds("object.metadata.name != 'skip-me'", "Fail"), Ok(false));

@@ -11,7 +11,6 @@ pub mod kubeconfig;
 mod metrics;
 mod review;
 mod target;
-mod versions;
 
 use std::sync::Arc;
 
@@ -27,7 +26,6 @@ use keelstone_metrics::Scrape;
 use keelstone_storage::Cacher;
 use metrics::Metrics;
 pub use target::Target;
-pub use versions::{Version, Versions};
 
 const GROUP: &str = "admissionregistration.k8s.io";
 

@@ -1,11 +1,9 @@
 //! The AdmissionReview that is sent to a webhook, and the one that it answers with; pure.
 
 use base64::Engine as _;
-use keelstone_access::admission::Request;
+use keelstone_access::admission::{versions::Version, Request};
 use keelstone_machinery::{gvk::parse_api_version, meta, status::ApiStatus};
 use serde_json::{json, Value};
-
-use super::Version;
 
 const GROUP: &str = "admission.k8s.io";
 const KIND: &str = "AdmissionReview";
@@ -31,7 +29,7 @@ pub fn ask(
     object: Option<&Value>,
     old: Option<&Value>,
 ) -> Value {
-    let mut asked = request.to_review(uid, &seen.resource, &seen.kind);
+    let mut asked = request.to_review(uid, &seen.resource, seen.kind());
     asked["object"] = object.cloned().unwrap_or_default();
     asked["oldObject"] = old.cloned().unwrap_or_default();
     json!({"kind": KIND, "apiVersion": format!("{GROUP}/{version}"), "request": asked})

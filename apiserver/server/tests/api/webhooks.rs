@@ -338,3 +338,24 @@ async fn a_service_is_asked_at_a_ready_endpoint() {
     let (code, status, _) = world.send("POST", MAPS, &map("a")).await;
     assert_eq!(code, 403, "{status}");
 }
+
+/// kube-apiserver refuses this request, so no recorded case can cover it.
+#[tokio::test(start_paused = true)]
+async fn a_policy_mutates_another_version_of_a_built_in_kind() {
+    let world = World::new().await;
+    let rule =
+        json!({"operations": ["CREATE"], "apiGroups": ["autoscaling"], "apiVersions": ["v2"], "resources": ["*"]});
+    let patch = "[JSONPatch{op: 'replace', path: '/spec/metrics/0/resource/target/averageUtilization', value: 50}]";
+    let policy = json!({
+        "matchConstraints": {"resourceRules": [rule]}, "reinvocationPolicy": "Never",
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
+    });
+    let named = |spec: Value| json!({"metadata": {"name": "a"}, "spec": spec});
+    world.make(&format!("{CONFIGURATIONS}/mutatingadmissionpolicies"), &named(policy)).await;
+    world.make(&format!("{CONFIGURATIONS}/mutatingadmissionpolicybindings"), &named(json!({"policyName": "a"}))).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let target = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "x"});
+    let spec = json!({"scaleTargetRef": target, "maxReplicas": 3, "targetCPUUtilizationPercentage": 90});
+    let made = world.make("/apis/autoscaling/v1/namespaces/default/horizontalpodautoscalers", &named(spec)).await;
+    assert_eq!(made["spec"]["targetCPUUtilizationPercentage"], 50);
+}

@@ -87,6 +87,11 @@ fn drop_wording(status: &mut Value) {
     drop_message(status);
     if let Some(Value::Array(causes)) = status.pointer_mut("/details/causes") {
         causes.iter_mut().for_each(drop_message);
+        // The cause of a policy's refusal has nothing else.
+        causes
+            .iter_mut()
+            .filter(|cause| cause.as_object().is_some_and(Map::is_empty))
+            .for_each(|cause| drop(cause.take()));
         // Kubernetes confuses the two.
         for field in causes.iter_mut().filter_map(|cause| cause.get_mut("field")) {
             *field =

@@ -12,7 +12,7 @@ use keelstone_machinery::meta;
 use serde_json::Value;
 
 use crate::{
-    alike,
+    alike::{self, Difference},
     generate::{self, pointers, remove},
     intended::{self, Mismatch},
     level::{Finding, Level, Verdict},
@@ -111,7 +111,7 @@ impl Level for Pair<'_> {
             if has_panicked && step.body.to_string().contains("$setElementOrder/") {
                 return Ok(Verdict::Ended(intended::ORDER));
             }
-            let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
+            let mut differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code.to_string());
             let existing = ours.body.first().filter(|_| ours.code != 201);
             let name = existing.map(|object| object["details"]["name"].as_str().unwrap_or(meta::name(object)));
@@ -146,6 +146,10 @@ impl Level for Pair<'_> {
                 None => continue,
             }
             let signature = format!("{}, {}: {}", program.kind, case.title, differences[0].summary());
+            // It is not compared, but often explains the difference.
+            let message =
+                |theirs: &Value| Difference { at: "message".into(), ours: None, theirs: Some(theirs.clone()) };
+            differences.extend(worded.get("message").filter(|_| worded["status"] == "Failure").map(message));
             script.cases.truncate(index + 1);
             let program = Program { steps: program.steps[..codes.len()].to_vec(), ..program.clone() };
             return Ok(Verdict::Different(Finding { program, signature, recorded: script.to_string(), differences }));

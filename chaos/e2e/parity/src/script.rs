@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response};
-use keelstone_machinery::{codec, meta, zeros};
+use keelstone_machinery::{codec, meta, schema::Schema, zeros};
 use serde_json::{json, Value};
 
 /// Headers of answers that clients go by.
@@ -141,8 +141,10 @@ impl Case {
 }
 
 fn as_protobuf(json: &Bytes) -> Option<Bytes> {
-    let object = serde_json::from_slice(json).ok()?;
-    let schema = meta::gvk(&object).into();
+    let object: Value = serde_json::from_slice(json).ok()?;
+    let schema = Schema::from(meta::gvk(&object));
+    // The encoder would write a malformed time as the zero time.
+    schema.prune(&mut object.clone()).ok()?;
     codec::encode_protobuf(&zeros::as_go(&schema, object)).ok().map(Bytes::from)
 }
 

@@ -8,7 +8,11 @@ use serde_json::Value;
 
 use super::{params, Policies, GROUP};
 use crate::{
-    admission::{matching, Request},
+    admission::{
+        matching,
+        versions::{Version, Versions},
+        Request,
+    },
     Listed, Lister,
 };
 
@@ -18,6 +22,8 @@ pub(super) struct Invocation {
     pub binding: Listed,
     pub program: Arc<Policy>,
     pub params: Option<Listed>,
+    /// The version in which the policy's rules match the request.
+    pub version: Version,
 }
 
 /// Why a policy refuses a request.
@@ -42,6 +48,11 @@ impl Invocation {
         [meta::name(&self.policy), meta::name(&self.binding), namespace, name].join("/")
     }
 
+    /// The fault if the objects cannot be converted to the policy's version.
+    pub fn unconverted(&self, error: &ApiStatus) -> Option<Fault> {
+        broken(&self.policy, Some(&self.binding), &format!("failed to convert object version: {}", error.message))
+    }
+
     pub fn fault(&self, message: String, reason: Option<String>) -> Fault {
         let binding = Some(meta::name(&self.binding).to_owned());
         Fault { policy: meta::name(&self.policy).to_owned(), binding, message, reason }
@@ -61,6 +72,7 @@ impl Policies {
     pub(super) async fn invocations(
         &self,
         kind: &str,
+        versions: &dyn Versions,
         request: &Request,
         object: Option<&Value>,
         old: Option<&Value>,
@@ -83,20 +95,20 @@ impl Policies {
                 continue;
             }
             let spec = &policy["spec"];
-            match matches(&spec["matchConstraints"], request, object, old, &self.lister).await {
-                Ok(true) => {}
-                Ok(false) => continue,
+            let version = match matched(&spec["matchConstraints"], versions, request, object, old, &self.lister).await {
+                Ok(Some(version)) => version,
+                Ok(None) => continue,
                 Err(error) => {
                     faults.extend(broken(&policy, None, &error.message));
                     continue;
                 }
-            }
+            };
             let program = self.programs.get(&policy);
             for binding in own {
                 let about = &binding["spec"]["matchResources"];
-                match matches(about, request, object, old, &self.lister).await {
-                    Ok(true) => {}
-                    Ok(false) => continue,
+                match matched(about, versions, request, object, old, &self.lister).await {
+                    Ok(Some(_)) => {}
+                    Ok(None) => continue,
                     Err(error) => {
                         faults.extend(broken(&policy, Some(binding), &error.message));
                         continue;
@@ -106,7 +118,7 @@ impl Policies {
                 match params::find(&spec["paramKind"], reference, &request.namespace, &self.lister).await {
                     Ok(list) => found.extend(list.into_iter().map(|params| {
                         let (policy, binding, program) = (policy.clone(), binding.clone(), program.clone());
-                        Invocation { policy, binding, program, params }
+                        Invocation { policy, binding, program, params, version: version.clone() }
                     })),
                     Err(error) => faults.extend(broken(&policy, Some(binding), &error)),
                 }
@@ -116,31 +128,29 @@ impl Policies {
     }
 }
 
-/// True if selectors and rules take the request. Without rules, all requests are taken.
-async fn matches(
+/// The version in which selectors and rules match the request. Without rules, all requests match in their own.
+async fn matched<'v>(
     about: &Value,
+    versions: &'v dyn Versions,
     request: &Request,
     object: Option<&Value>,
     old: Option<&Value>,
     lister: &Arc<dyn Lister>,
-) -> Result<bool, ApiStatus> {
+) -> Result<Option<&'v Version>, ApiStatus> {
     let selector = |name: &str| match &about[name] {
         Value::Null => Ok(LabelSelector::everything()),
         given => LabelSelector::from_value(given),
     };
-    let resource = request.group_version_resource();
-    let is_named = |rule: &&Value| {
-        let names = rule["resourceNames"].as_array().filter(|names| !names.is_empty());
-        names.is_none_or(|names| names.iter().any(|name| *name == request.name))
-    };
-    let any = |field: &str| {
-        let mut rules = about[field].as_array().into_iter().flatten().filter(is_named);
-        rules.any(|rule| matching::rule(rule, request, &resource))
-    };
-    let has_rules = about["resourceRules"].as_array().is_some_and(|rules| !rules.is_empty());
+    let rules = |field: &str| about[field].as_array().map_or(&[][..], Vec::as_slice);
+    let is_exact = about["matchPolicy"] == "Exact";
     // The rules first: they cost least and leave out most.
-    Ok((!has_rules || any("resourceRules"))
-        && !any("excludeResourceRules")
+    let version = match rules("resourceRules") {
+        [] => Some(versions.own()),
+        rules => versions.matched(rules, is_exact, request),
+    };
+    let is_selected = version.is_some()
+        && versions.matched(rules("excludeResourceRules"), is_exact, request).is_none()
         && matching::object(&selector("objectSelector")?, object, old)
-        && matching::namespace(&selector("namespaceSelector")?, request, object, lister).await?)
+        && matching::namespace(&selector("namespaceSelector")?, request, object, lister).await?;
+    Ok(version.filter(|_| is_selected))
 }

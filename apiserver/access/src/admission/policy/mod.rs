@@ -1,26 +1,32 @@
 //! ValidatingAdmissionPolicy and MutatingAdmissionPolicy: rules about requests that users write as expressions.
 
 mod authorizer;
+mod authors;
 mod invocation;
 mod mutating;
+mod one_version;
 mod params;
 mod programs;
 mod validating;
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use keelstone_cel::policy::Subject;
 use keelstone_machinery::status::ApiResult;
 use serde_json::Value;
 
-use super::{namespace, Request};
+use super::{
+    namespace,
+    versions::{Version, Versions},
+    Request,
+};
 use crate::{
     authz::{Authorizer, Rbac, Rights},
     Listed, Lister,
 };
 pub use authorizer::PolicyAuthorizer;
 use invocation::Invocation;
-pub use mutating::Form;
+pub use one_version::Form;
 use programs::Programs;
 
 const GROUP: &str = "admissionregistration.k8s.io";
@@ -55,21 +61,29 @@ impl Policies {
     }
 }
 
-/// The view of one request that all policies share.
+/// A request as the policies that match it in one version see it.
 struct View<'a> {
     request: &'a Request,
     review: Value,
-    namespace: Option<Listed>,
-    old: Option<&'a Value>,
+    namespace: Option<&'a Listed>,
+    object: Cow<'a, Value>,
+    old: Cow<'a, Value>,
 }
 
 impl<'a> View<'a> {
-    async fn new(policies: &Policies, request: &'a Request, old: Option<&'a Value>) -> ApiResult<Self> {
+    async fn new(
+        (versions, version): (&dyn Versions, &Version),
+        request: &'a Request,
+        namespace: Option<&'a Listed>,
+        object: Option<&'a Value>,
+        old: Option<&'a Value>,
+    ) -> ApiResult<Self> {
         Ok(Self {
             request,
-            review: request.to_review("", &request.group_version_resource(), &request.kind),
-            namespace: policies.namespace(request).await?,
-            old,
+            review: request.to_review("", &version.resource, version.kind()),
+            namespace,
+            object: versions.show(object, version).await?.unwrap_or_default(),
+            old: versions.show(old, version).await?.unwrap_or_default(),
         })
     }
 
@@ -77,18 +91,13 @@ impl<'a> View<'a> {
         PolicyAuthorizer { user: &self.request.user, rbac: rights }
     }
 
-    fn subject<'s>(
-        &'s self,
-        object: Option<&'s Value>,
-        invocation: &'s Invocation,
-        authorizer: &'s PolicyAuthorizer<'s>,
-    ) -> Subject<'s> {
+    fn subject<'s>(&'s self, invocation: &'s Invocation, authorizer: &'s PolicyAuthorizer<'s>) -> Subject<'s> {
         Subject {
-            object: object.unwrap_or(&NULL),
-            old_object: self.old.unwrap_or(&NULL),
+            object: &self.object,
+            old_object: &self.old,
             request: &self.review,
             params: invocation.params.as_deref().map_or(&NULL, |params| &**params),
-            namespace: self.namespace.as_deref().map_or(&NULL, |namespace| &**namespace),
+            namespace: self.namespace.map_or(&NULL, |namespace| namespace),
             authorizer,
         }
     }

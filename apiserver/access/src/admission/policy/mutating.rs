@@ -1,3 +1,5 @@
+use std::borrow::Cow;
+
 use keelstone_cel::policy::Patch;
 use keelstone_machinery::{
     apply::merge_configuration,
@@ -5,6 +7,7 @@ use keelstone_machinery::{
     patch::json_patch,
     schema::Schema,
     status::{ApiResult, ApiStatus},
+    zeros,
 };
 use serde_json::Value;
 
@@ -14,49 +17,50 @@ use super::{
     Policies, View,
 };
 use crate::{
-    admission::{Request, Rounds},
+    admission::{versions::Versions, Request, Rounds},
     authz::Rights,
 };
-
-/// The form of an object's kind, as the policies that change the object need it.
-pub struct Form<'a> {
-    pub schema: &'a Schema,
-    /// Puts a changed object into the form of its kind, as if a client had sent it.
-    pub finish: &'a (dyn Fn(&mut Value) -> ApiResult<()> + Sync),
-}
 
 impl Policies {
     /// Changes an object as MutatingAdmissionPolicies want it; true if something changed.
     ///
     /// # Errors
     /// 403 if a policy could not be evaluated.
-    pub async fn mutate(
+    pub async fn mutate_in(
         &self,
+        versions: &dyn Versions,
         request: &Request,
         object: &mut Value,
         old: Option<&Value>,
         rounds: &mut Rounds,
-        form: &Form<'_>,
     ) -> ApiResult<bool> {
-        let (invocations, mut faults) = self.invocations("mutating", request, Some(object), old).await;
+        let (invocations, mut faults) = self.invocations("mutating", versions, request, Some(object), old).await;
         if invocations.is_empty() && faults.is_empty() {
+            // A policy that matches only after a webhook's change is not invoked.
+            rounds.end(None);
             return Ok(false);
         }
-        let view = View::new(self, request, old).await?;
+        let namespace = self.namespace(request).await?;
         rounds.begin(Some(object));
         let mut changed = false;
         for invocation in &invocations {
-            let id = invocation.id();
+            let (id, version) = (invocation.id(), &invocation.version);
             if !rounds.calls(&id) {
                 continue;
             }
+            let mut view = match View::new((versions, version), request, namespace.as_ref(), Some(object), old).await {
+                Ok(view) => view,
+                Err(error) => {
+                    faults.extend(invocation.unconverted(&error));
+                    continue;
+                }
+            };
             let mut fault = |error: String| {
                 let reason = Some("Invalid".to_owned());
                 faults.extend(fails(&invocation.policy).then(|| invocation.fault(error, reason)));
             };
-            let applies = |rights: &Rights<'_>| {
-                invocation.program.applies(&view.subject(Some(object), invocation, &view.authorizer(rights)))
-            };
+            let applies =
+                |rights: &Rights<'_>| invocation.program.applies(&view.subject(invocation, &view.authorizer(rights)));
             match self.authorizer.settle(applies).await {
                 Ok(true) => {}
                 Ok(false) => continue,
@@ -65,26 +69,32 @@ impl Policies {
                     continue;
                 }
             }
-            let before = object.clone();
             for index in 0..invocation.program.mutations() {
                 let patch = |rights: &Rights<'_>| {
-                    invocation.program.patch(index, &view.subject(Some(object), invocation, &view.authorizer(rights)))
+                    invocation.program.patch(index, &view.subject(invocation, &view.authorizer(rights)))
                 };
-                match self.authorizer.settle(patch).await.and_then(|patch| patched(object, patch, form.schema)) {
+                match self
+                    .authorizer
+                    .settle(patch)
+                    .await
+                    .and_then(|patch| patched(&view.object, patch, &version.schema))
+                {
                     Ok(mut new) => {
-                        (form.finish)(&mut new)?;
-                        *object = new;
+                        versions.finish(&mut new, version)?;
+                        view.object = Cow::Owned(zeros::as_go(&version.schema, new));
                     }
                     Err(error) => fault(error),
                 }
             }
-            if *object != before {
-                changed = true;
-                rounds.changed();
-            }
+            let mutated = view.object.into_owned();
+            changed |= versions.adopt(object, mutated, version).await?;
             if invocation.policy["spec"]["reinvocationPolicy"] == "IfNeeded" {
                 rounds.called(&id);
             }
+        }
+        // Unlike a webhook, a policy is also reinvoked after its own change.
+        if changed {
+            rounds.changed();
         }
         rounds.end(Some(object));
         if faults.is_empty() {

@@ -45,16 +45,10 @@ pub(super) async fn find(
         if !lister.is_complete(info.group, info.plural, namespace) {
             return Err(format!("paramKind kind `{api_version}, Kind={kind}` not yet synced to use for admission"));
         }
-        let all = lister.list(info.group, info.plural, namespace);
+        let all = lister.list_in_version(info, namespace).await.map_err(|error| error.message)?;
         all.into_iter().filter(|object| selector.matches_object(object)).collect()
     } else {
-        match lister.get(info.group, info.plural, &namespace, &name) {
-            Some(found) => vec![found],
-            None => {
-                let fresh = lister.get_fresh(info.group, info.plural, &namespace, &name).await;
-                fresh.map_err(|error| error.message)?.into_iter().collect()
-            }
-        }
+        Vec::from_iter(lister.get_in_version(info, &namespace, &name).await.map_err(|error| error.message)?)
     };
     if found.is_empty() && reference["parameterNotFoundAction"] == "Deny" {
         return Err("no params found for policy binding with `Deny` parameterNotFoundAction".into());

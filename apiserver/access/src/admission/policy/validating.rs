@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{btree_map::Entry, BTreeMap};
 
 use keelstone_cel::policy::{Subject, ValidationResult};
 use keelstone_machinery::{
@@ -12,7 +12,7 @@ use super::{
     Policies, View,
 };
 use crate::{
-    admission::{Notes, Request},
+    admission::{versions::Versions, Notes, Request},
     authz::Rights,
     constants::{AUDIT_FAILURES_MAX, AUDIT_VALUE_BYTES_MAX},
 };
@@ -33,22 +33,31 @@ impl Policies {
     ///
     /// # Errors
     /// The first refusal, with the code that its reason stands for.
-    pub async fn validate(
+    pub async fn validate_in(
         &self,
+        versions: &dyn Versions,
         request: &Request,
         object: Option<&Value>,
         old: Option<&Value>,
         notes: &mut Notes,
     ) -> ApiResult<()> {
-        let (invocations, mut denied) = self.invocations("validating", request, object, old).await;
+        let (invocations, mut denied) = self.invocations("validating", versions, request, object, old).await;
         if invocations.is_empty() && denied.is_empty() {
             return Ok(());
         }
-        let view = View::new(self, request, old).await?;
+        let (namespace, mut views) = (self.namespace(request).await?, BTreeMap::new());
+        for Invocation { version, .. } in &invocations {
+            if let Entry::Vacant(entry) = views.entry(&version.resource) {
+                entry.insert(View::new((versions, version), request, namespace.as_ref(), object, old).await);
+            }
+        }
         let judge = |rights: &Rights<'_>| {
-            let (mut verdict, mut said, authorizer) = (Verdict::default(), Notes::default(), view.authorizer(rights));
+            let (mut verdict, mut said) = (Verdict::default(), Notes::default());
             for invocation in &invocations {
-                verdict.add(invocation, &view.subject(object, invocation, &authorizer), &mut said);
+                match &views[&invocation.version.resource] {
+                    Ok(view) => verdict.add(invocation, &view.subject(invocation, &view.authorizer(rights)), &mut said),
+                    Err(error) => verdict.denied.extend(invocation.unconverted(error)),
+                }
             }
             (verdict, said)
         };

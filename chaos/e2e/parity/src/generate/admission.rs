@@ -45,10 +45,16 @@ pub fn program(seed: u64) -> Program {
     let count = random.random_range(1..CATALOG.choices.len());
     let (mut setup, mut cleanup) = (Vec::new(), Vec::new());
     for (plural, name, template) in CATALOG.choices.choose_multiple(&mut random, count).flatten() {
+        // Kubernetes' mutating policies fail on another version of a built-in kind, and on most subresources.
+        let subresources = match name.as_str() {
+            "MutatingAdmissionPolicy" if !kind.is_custom && kind.versions.len() > 1 => continue,
+            "MutatingAdmissionPolicy" => ["", "", "", "/status"],
+            _ => ["", "/*", "/*", "/status"],
+        };
         let mut object = sample(&mut random, template, Extent::Whole);
         for pointer in pointers(&object) {
             if let Some(place) = object.pointer_mut(&pointer).filter(|value| **value == RULE) {
-                *place = rule(&mut random, &kind);
+                *place = rule(&mut random, &kind, subresources);
             }
         }
         (object["apiVersion"], object["kind"]) = ("admissionregistration.k8s.io/v1".into(), name.as_str().into());
@@ -64,9 +70,9 @@ pub fn program(seed: u64) -> Program {
     program
 }
 
-fn rule(random: &mut StdRng, kind: &Kind) -> Value {
+fn rule(random: &mut StdRng, kind: &Kind, subresources: [&str; 4]) -> Value {
     let (group, version) = parse_api_version(kind.versions.keys().choose(random).map_or("", String::as_str));
-    let resources = ["", "/*", "/*", "/status"].map(|subresource| format!("{}{subresource}", kind.plural));
+    let resources = subresources.map(|subresource| format!("{}{subresource}", kind.plural));
     let rule = json!({
         "apiGroups!": [group], "apiVersions!": [version], "resources!": [{"any": resources}],
         "operations!": {"any": [["*"], ["*"], ["CREATE", "UPDATE"]]}, "scope": "Namespaced",

@@ -14,7 +14,7 @@ parts:
           any:
             - request.operation != 'CREATE'
             - request.kind == request.requestKind
-            - object == null || has(object.metadata.labels)
+            - object == null || object.metadata.?labels.?tier.hasValue()
             - oldObject == null || oldObject.metadata.labels.tier == 'x'
   - &webhook
     <<: [*matching, *conditions]
@@ -53,7 +53,7 @@ choices:
           validations!:
             - expression!: variables.it.metadata.?labels.?tier.orValue('') != 'y'
               reason: Forbidden
-            - expression!: "!has(variables.it.metadata.annotations)"
+            - expression!: "!variables.it.metadata.?annotations.?note.hasValue()"
               messageExpression!: >-
                 [request.resource.version, request.kind.version, string(variables.it.apiVersion), string(has(variables.it.status))].join(' ')
             - expression!: variables.it.?spec.?containers.orValue([]).all(c, !has(c.resources.claims) && !has(c.tty))
@@ -71,7 +71,7 @@ choices:
               applyConfiguration!:
                 expression!: "Object{metadata: Object.metadata{annotations: {'seen': request.kind.version + object.metadata.?labels.?team.orValue('')}}}"
             - patchType!: JSONPatch
-              jsonPatch!: {expression!: "has(object.metadata.labels) ? [JSONPatch{op: 'add', path: '/metadata/labels/team', value: 'x'}] : []"}
+              jsonPatch!: {expression!: "object.metadata.?labels.?tier.hasValue() ? [JSONPatch{op: 'add', path: '/metadata/labels/team', value: 'x'}] : []"}
     - - mutatingadmissionpolicybindings
       - MutatingAdmissionPolicyBinding
       - spec!: *binding

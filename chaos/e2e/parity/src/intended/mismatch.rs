@@ -198,9 +198,10 @@ impl Mismatch<'_> {
     pub(super) fn conflicts_before_admission(&self) -> bool {
         let is_of_admission =
             |one: &Difference| one.theirs.as_ref().is_some_and(|all| all.to_string().contains("after mutating"));
-        let is_outdated = self.codes.0 == 409
-            && self.step.body["metadata"]["resourceVersion"] == "1"
-            && text(&self.ours["message"]).contains("has been modified");
+        let is_outdated = match text(&self.step.body["metadata"]["resourceVersion"]) {
+            "1" => text(&self.ours["message"]).contains("has been modified"),
+            _ => text(&self.ours["message"]).contains("must be specified for an update"),
+        };
         self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators
     }
 

@@ -53,7 +53,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.has_list_for_format() || m.has_fractional_factor(),
         "A schema's `format` never admits a list, and its fractional limits are not truncated for integers."),
     (|m| m.has_malformed_revision(), "Obsolete annotations of workloads are neither checked nor removed."),
-    (|m| m.conflicts_before_admission(), "A write with an outdated `resourceVersion` gets its 409 before admission."),
+    (|m| m.conflicts_before_admission(), "A write with an outdated or missing `resourceVersion` is refused before admission."),
     (|m| m.names_map_key(), WORDING),
     (|m| m.converts_without_metadata(),
         "An apply does not fail because it sends a conversion webhook an object with missing or null metadata."),

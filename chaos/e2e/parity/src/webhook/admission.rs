@@ -64,6 +64,9 @@ fn report(name: &str, request: &Value) -> [String; 2] {
     let empty = [json!(null), json!({}), json!([]), json!(0), json!(false), json!("")];
     let mut zeros = pointers(spec);
     zeros.retain(|pointer| spec.pointer(pointer).is_some_and(|value| empty.contains(value)));
+    // Kubernetes prunes an applied custom object only after admission, and its internal types fill an empty `rollingUpdate`.
+    let is_custom = text(&request["kind"]["group"]).ends_with("example.com");
+    zeros.retain(|pointer| !is_custom && !pointer.contains("/rollingUpdate"));
     zeros.sort();
     zeros.truncate(ZEROS_MAX);
     [
