@@ -145,7 +145,7 @@ fn updates(set: &StatefulSet, pods: &BTreeMap<i32, &Arc<Pod>>, update: &str, now
             }
             _ => {}
         }
-        if steps.len() >= unavailable.min(REPLICA_BURST_MAX) {
+        if steps.len() == REPLICA_BURST_MAX {
             return steps;
         }
     }
