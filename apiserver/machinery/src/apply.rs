@@ -65,7 +65,7 @@ pub fn apply(
     now: &str,
 ) -> ApiResult<Value> {
     let applied = Writer::new(schema, manager, subresource, now).apply(live, config, force).now_or_never();
-    applied.unwrap_or_else(|| Err(ApiStatus::internal("an apply without conversions has nothing to wait for")))
+    Ok(applied.ok_or_else(|| ApiStatus::internal("an apply without conversions has nothing to wait for"))??.0)
 }
 
 /// [`Writer::track`] for a kind with one version.
@@ -91,13 +91,13 @@ impl<'a> Writer<'a> {
         Self { versions: Some(versions), ..self }
     }
 
-    /// Applies `config` to `live`, and gives the new object with its managedFields. `live` is `None` if the object does
-    /// not exist yet.
+    /// Applies `config` to `live`, and gives the new object with its managedFields, and whether the merge has changed
+    /// any field, even one that is pruned again. `live` is `None` if the object does not exist yet.
     ///
     /// # Errors
     /// 409 that names the managers whose fields the configuration changes, unless `force`; 400 for a
     /// configuration that does not fit its schema; those of [`Versions::convert`].
-    pub async fn apply(&self, live: Option<&Value>, config: &Value, force: bool) -> ApiResult<Value> {
+    pub async fn apply(&self, live: Option<&Value>, config: &Value, force: bool) -> ApiResult<(Value, bool)> {
         let (given, config) = (config, self.read_configuration(config)?);
         let (schema, node) = (self.schema, typed::root(self.schema));
         let mut before = live.cloned().unwrap_or_else(|| json!({}));
@@ -147,7 +147,7 @@ impl<'a> Writer<'a> {
         if self.manager == last_applied::MANAGER {
             last_applied::renew(&mut after, given);
         }
-        Ok(after)
+        Ok((after, !is_unchanged))
     }
 
     fn read_configuration(&self, given: &Value) -> ApiResult<Value> {

@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use async_trait::async_trait;
 use keelstone_env::{
     bug::LifecycleBug,
@@ -195,11 +193,14 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
-    async fn made(&self, current: Option<&Value>) -> ApiResult<Value> {
+    /// The new object, and whether it needs defaults. A custom object that is stored in another version lacks those of this
+    /// one. As in Kubernetes, it gets them neither from a write to `scale` nor from an apply that changes no field.
+    async fn made(&self, current: Option<&Value>) -> ApiResult<(Value, bool)> {
         let made = (self.make)(current)?;
-        let Owners::Applied { force } = self.owners else { return Ok(made) };
+        let Owners::Applied { force } = self.owners else { return Ok((made, self.request.subresource != "scale")) };
         let (schema, now) = (self.store.resource.schema(), self.store.now());
-        self.store.writer(self.request, &schema, &now).apply(current, &made, force).await
+        let (applied, is_changed) = self.store.writer(self.request, &schema, &now).apply(current, &made, force).await?;
+        Ok((applied, is_changed || !schema.is_custom()))
     }
 
     async fn create(&self) -> ApiResult<Verdict> {
@@ -209,7 +210,7 @@ impl Step<'_> {
         }
         store.check_new()?;
         self.hook.may_create().await?;
-        let mut object = self.made(None).await?;
+        let (mut object, _) = self.made(None).await?;
         store.check_identity(self.namespace, Some(self.name), &mut object)?;
         // Controllers send the UID so that a late apply does not bring back a deleted object.
         let uid = meta::uid(&object);
@@ -259,27 +260,18 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// A custom object that is stored in another version lacks the defaults of this one. As in Kubernetes, it gets them
-    /// neither from a write to `scale` nor from an apply that changes no field.
-    fn fill_defaults(&self, new: &mut Value, old: &Value) -> ApiResult<()> {
-        let is_custom_apply = matches!(self.owners, Owners::Applied { .. }) && self.store.resource.is_custom();
-        if self.request.subresource == "scale" || (is_custom_apply && has_same_fields(new, old)) {
-            return Ok(());
-        }
-        self.store.fill_defaults(new)
-    }
-
     async fn change(&self, current: &StoredObject) -> ApiResult<Verdict> {
         let (store, old) = (self.store, current.value());
-        let mut new = self.made(Some(old)).await?;
+        let (mut new, needs_defaults) = self.made(Some(old)).await?;
+        let fill_defaults = |new: &mut Value| if needs_defaults { store.fill_defaults(new) } else { Ok(()) };
         store.check_identity(self.namespace, Some(self.name), &mut new)?;
         self.check_version(&mut new, old)?;
-        self.fill_defaults(&mut new, old)?;
+        fill_defaults(&mut new)?;
         if self.owners == Owners::Tracked {
             store.track(self.request, Some(old), &mut new).await;
         }
         self.hook.mutate(Operation::Update, &mut new, Some(old)).await?;
-        self.fill_defaults(&mut new, old)?;
+        fill_defaults(&mut new)?;
         let context = store.context(self.request);
         strategy::prepare_change(&*store.resource, &context, &mut new, old);
         let mut causes = strategy::check_change(&*store.resource, &context, &new, old);
@@ -328,15 +320,6 @@ impl Update for Step<'_> {
             verdict => Ok(verdict),
         }
     }
-}
-
-/// True if the two differ in nothing but their managedFields.
-fn has_same_fields(new: &Value, old: &Value) -> bool {
-    fn except<'a>(object: &'a Value, name: &'a str) -> BTreeMap<&'a String, &'a Value> {
-        object.as_object().into_iter().flatten().filter(|(key, _)| *key != name).collect()
-    }
-    except(new, "metadata") == except(old, "metadata")
-        && except(&new["metadata"], "managedFields") == except(&old["metadata"], "managedFields")
 }
 
 /// True if the two differ in nothing but the times within managedFields, and empty values in the status.
