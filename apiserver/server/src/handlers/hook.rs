@@ -98,13 +98,16 @@ impl<'a> Hook<'a> {
         self.request.subresource == "scale"
     }
 
-    /// An object as admission sees it: for the subresource `scale`, only the Scale.
+    /// An object as validating webhooks and policies see it: only its Scale, or a token request with its default audiences.
     fn as_admitted<'o>(&self, object: &'o Value) -> Cow<'o, Value> {
         if self.is_scale() {
-            Cow::Owned(self.call.store.scale_of(object))
-        } else {
-            Cow::Borrowed(object)
+            return Cow::Owned(self.call.store.scale_of(object));
         }
+        let mut object = Cow::Borrowed(object);
+        if self.request.subresource == "token" && object["spec"]["audiences"][0].is_null() {
+            object.to_mut()["spec"]["audiences"] = self.call.state.authenticator.issuer().api_audiences().into();
+        }
+        object
     }
 
     /// The options of a write, which are in the query.
