@@ -73,7 +73,7 @@ impl Level for Pair<'_> {
     /// A difference counts only if a second run shows it too: kube-apiserver's admission reads caches that may lag.
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         match self.run(program, name).await? {
-            Verdict::Different(_) => self.run(&with_long_watch(program), name).await,
+            Verdict::Different(_) => self.run(&with_more_time(program), name).await,
             verdict => Ok(verdict),
         }
     }
@@ -158,12 +158,14 @@ impl Level for Pair<'_> {
     }
 }
 
-/// On a busy machine, the usual second may end before a server has sent all events.
-fn with_long_watch(program: &Program) -> Program {
+/// On a busy machine, a watch may end before it has all events, and a policy may take effect late.
+fn with_more_time(program: &Program) -> Program {
     let mut program = program.clone();
     for step in &mut program.steps {
         step.line = step.line.replace("timeoutSeconds=1", "timeoutSeconds=5");
     }
+    let pauses = program.setup.iter_mut().flat_map(|step| &mut step.headers).filter(|line| line.starts_with("Pause:"));
+    pauses.for_each(|line| *line = "Pause: 15s".into());
     program
 }
 

@@ -63,15 +63,24 @@ choices:
   - - - mutatingadmissionpolicies
       - MutatingAdmissionPolicy
       - spec!:
-          <<: *conditions
-          matchConstraints!: *constraints
-          reinvocationPolicy!: *again
-          mutations!:
-            - patchType!: ApplyConfiguration
-              applyConfiguration!:
-                expression!: "Object{metadata: Object.metadata{annotations: {'seen': request.kind.version + object.metadata.?labels.?team.orValue('')}}}"
-            - patchType!: JSONPatch
-              jsonPatch!: {expression!: "object.metadata.?labels.?tier.hasValue() ? [JSONPatch{op: 'add', path: '/metadata/labels/team', value: 'x'}] : []"}
+          any:
+            - &patching
+              <<: *conditions
+              matchConstraints!: *constraints
+              reinvocationPolicy!: *again
+              mutations!:
+                - &patch
+                  patchType!: JSONPatch
+                  jsonPatch!:
+                    expression!: "object.metadata.?labels.?tier.hasValue() ? [JSONPatch{op: 'add', path: '/metadata/labels/team', value: 'x'}] : []"
+            # Kubernetes cannot apply to an object that does not fit its schema. Only a refusal shows that cause.
+            - <<: *patching
+              failurePolicy: Fail
+              mutations!:
+                - *patch
+                - patchType!: ApplyConfiguration
+                  applyConfiguration!:
+                    expression!: "Object{metadata: Object.metadata{annotations: {'seen': request.kind.version + object.metadata.?labels.?team.orValue('')}}}"
     - - mutatingadmissionpolicybindings
       - MutatingAdmissionPolicyBinding
       - spec!: *binding

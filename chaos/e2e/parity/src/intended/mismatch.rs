@@ -205,6 +205,12 @@ impl Mismatch<'_> {
         self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators
     }
 
+    pub(super) fn mutates_unfit_object(&self) -> bool {
+        self.codes.0 < 500
+            && self.codes.1 == 403
+            && text(&self.theirs["message"]).contains("failed to convert original object")
+    }
+
     /// After a strategic merge patch, Kubernetes omits the keys of maps from the path of an unknown field.
     pub(super) fn names_map_key(&self) -> bool {
         let is_unknown =

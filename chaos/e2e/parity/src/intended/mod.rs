@@ -54,6 +54,9 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "A schema's `format` never admits a list, and its fractional limits are not truncated for integers."),
     (|m| m.has_malformed_revision(), "Obsolete annotations of workloads are neither checked nor removed."),
     (|m| m.conflicts_before_admission(), "A write with an outdated or missing `resourceVersion` is refused before admission."),
+    (|m| m.mutates_unfit_object(),
+        "A mutating policy also works on a Scale, an Eviction, another version of a built-in kind, and an object that \
+         does not fit its schema."),
     (|m| m.names_map_key(), WORDING),
     (|m| m.converts_without_metadata(),
         "An apply does not fail because it sends a conversion webhook an object with missing or null metadata."),

@@ -10,7 +10,7 @@ use regex::Regex;
 use serde_json::{json, Value};
 
 use super::program::{items, items_mut, CONTAINERS};
-use crate::{generate::remove, plain::pattern_of};
+use crate::{generate::remove, plain::pattern_of, text};
 
 const VOLUMES: &str = "A pod that waits for a volume already has its IP address, and its containers' status says why.";
 const REASON: &str = "A failed pod's conditions `Ready`, `ContainersReady` and `AllContainersRestarting` are false with reason `PodFailed`.";
@@ -19,6 +19,7 @@ const NO_LIMIT: &str =
 const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated amounts in `status.resources`.";
 const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has from its pod's limit.";
 const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
+const EPHEMERAL: &str = "A resize of a pod's own limits also applies to its ephemeral containers.";
 const PULL: &str = "A container's image is pulled after its environment and its mounts are prepared.";
 const WORDS: &str =
     "The errors about a `subPath`, `runAsNonRoot` and an ephemeral container's target have other words.";
@@ -30,7 +31,7 @@ const LAST_PROBED: &str =
 const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 12] = [
+pub const INTENDED: [&str; 13] = [
     PULL,
     WORDS,
     NEVER_RAN,
@@ -41,6 +42,7 @@ pub const INTENDED: [&str; 12] = [
     LAST_RESOURCES,
     CPU_WEIGHT,
     CPU_SUM,
+    EPHEMERAL,
     LAST_PROBED,
     STOPPED,
 ];
@@ -184,7 +186,7 @@ impl State {
         }
     }
 
-    /// Takes our values for [`CPU_WEIGHT`] and [`CPU_SUM`].
+    /// Takes our values for [`EPHEMERAL`], [`CPU_WEIGHT`] and [`CPU_SUM`].
     fn take_resize(&mut self, ours: &Self) {
         let copy = |to: &mut Value, from: &Value, pointer: &str| {
             if let Some((to, from)) = to.pointer_mut(pointer).zip(from.pointer(pointer)) {
@@ -192,6 +194,12 @@ impl State {
             }
         };
         let spec = &ours.pod["spec"];
+        for container in items(&spec["ephemeralContainers"]).filter(|_| spec["resources"]["limits"].is_object()) {
+            let name = text(&container["name"]);
+            if let Some((view, our_view)) = self.views.get_mut(name).zip(ours.views.get(name)) {
+                copy(view, our_view, "/cgroups/container");
+            }
+        }
         if !has_limit(spec, "cpu") {
             return copy(&mut self.pod, &ours.pod, "/status/resources/limits/cpu");
         }
@@ -233,7 +241,13 @@ impl State {
             let code = status.pointer_mut(&format!("/ephemeralContainerStatuses/{name}/state/terminated/exitCode"));
             code.filter(|code| **code == 143).into_iter().for_each(|code| *code = 137.into());
         }
-        let events: BTreeMap<&String, bool> = self.events.iter().map(|event| (event, true)).collect();
+        let mut events: BTreeMap<&String, bool> = self.events.iter().map(|event| (event, true)).collect();
+        // Every HTTP hook calls the container `a`, which may be stopping at the same time.
+        for spec in CONTAINERS.iter().flat_map(|(field, _)| items(&self.pod["spec"][field])) {
+            if spec["name"] != "a" && spec["lifecycle"]["preStop"]["httpGet"].is_object() {
+                events.remove(&format!("Warning FailedPreStopHook {}", text(&spec["name"])));
+            }
+        }
         self.masked(&json!({"status": status, "events": events, "views": self.views, "refusal": self.refusal}))
     }
 

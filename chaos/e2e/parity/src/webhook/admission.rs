@@ -7,6 +7,8 @@ use crate::{generate::pointers, text};
 
 /// API servers shorten the warnings of a response that has too many characters in them.
 const ZEROS_MAX: usize = 6;
+/// We drop an empty `lifecycle`, and Kubernetes' internal types fill the empty `rollingUpdate` of an invalid strategy.
+const UNCOMPARED: [&str; 2] = ["/lifecycle", "/rollingUpdate"];
 
 /// The response of the webhook whose URL ends with `name`. Some act only on objects with the label `tier: y`.
 pub(super) fn respond(name: &str, request: &Value) -> Value {
@@ -53,24 +55,24 @@ fn report(name: &str, request: &Value) -> [String; 2] {
         "/kind/kind",
         "/requestKind/version",
         "/object/apiVersion",
-        "/object/metadata/namespace",
         "/oldObject/apiVersion",
         "/options/kind",
         "/options/fieldManager",
     ];
     let words = places.map(|place| request.pointer(place).map_or("", text)).join(",");
-    // Go writes some empty values and omits others, and patches and expressions rely on that.
+    let has_namespace = request["object"]["metadata"]["namespace"].is_string();
+    // Go writes some empty values and omits others, and patches and expressions rely on that. Custom objects are
+    // left out, because Kubernetes may prune them only after admission.
     let spec = &request["object"]["spec"];
     let empty = [json!(null), json!({}), json!([]), json!(0), json!(false), json!("")];
     let mut zeros = pointers(spec);
     zeros.retain(|pointer| spec.pointer(pointer).is_some_and(|value| empty.contains(value)));
-    // Kubernetes prunes an applied custom object only after admission, and its internal types fill an empty `rollingUpdate`.
     let is_custom = text(&request["kind"]["group"]).ends_with("example.com");
-    zeros.retain(|pointer| !is_custom && !pointer.contains("/rollingUpdate"));
+    zeros.retain(|pointer| !is_custom && !UNCOMPARED.iter().any(|part| pointer.contains(part)));
     zeros.sort();
     zeros.truncate(ZEROS_MAX);
     [
-        format!("webhook {name} got {words},{}", request["dryRun"]),
+        format!("webhook {name} got {words},{has_namespace},{}", request["dryRun"]),
         format!("webhook {name} saw empty [{}]", zeros.join(" ")),
     ]
 }
