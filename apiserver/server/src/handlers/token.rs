@@ -22,6 +22,10 @@ impl Call<'_> {
         options::check(self.context)?;
         let body = self.read_body(body).await?;
         let (mut request, warnings) = decode::object(self.context, &body, &gvk.into())?;
+        // Admission sees the default lifetime.
+        if request["spec"]["expirationSeconds"].is_null() {
+            request["spec"]["expirationSeconds"] = TokenIssuer::expiration_s(&request)?.into();
+        }
         let hook = Hook::new(self, false);
         hook.mutate(Operation::Create, &mut request, None).await?;
         self.warn(warnings);

@@ -16,7 +16,8 @@ const CHECKS: [(&str, &str); 24] = [
     ("differential", "differential"),
     ("parity-api", "parity LEVEL=api SEEDS_PARITY=@00000..@19999"),
     ("parity-api-focused", "parity LEVEL=api SEEDS_PARITY=@000000000000..@000000004999"),
-    ("parity-admission", "parity LEVEL=admission SEEDS_PARITY=@000..@999"),
+    // Each attempt to shrink such a program waits for its policies.
+    ("parity-admission", "parity LEVEL=admission FLAGS=--shrink=0 SEEDS_PARITY=@000..@999"),
     ("parity-controllers", "parity LEVEL=controllers SEEDS_PARITY=@0000..@1999"),
     // Shrinking one node program can take longer than running all of them.
     ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 
 use super::{
-    built_in, definition, install, pointers, program_for,
+    built_in, definition, install, pointers, program_for, remove,
     template::{catalog, sample, Extent},
     url_of, Kind,
 };
@@ -66,6 +66,10 @@ pub fn program(seed: u64) -> Program {
     let last = setup.pop().map(|step| step.header("Pause", pause));
     let mut program = program_for(seed, random, &[kind]);
     program.setup.extend(setup.into_iter().chain(last));
+    // An intended difference: our admission does not see them.
+    for step in program.steps.iter_mut().filter(|step| step.title == "scale") {
+        remove(&mut step.body, "/metadata/labels");
+    }
     program.steps.extend(cleanup);
     program
 }

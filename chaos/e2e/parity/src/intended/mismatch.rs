@@ -211,6 +211,19 @@ impl Mismatch<'_> {
             && text(&self.theirs["message"]).contains("failed to convert original object")
     }
 
+    pub(super) fn admits_more_of_deletion(&self) -> bool {
+        let is_repeated = meta::deletion_grace_period_s(self.before).is_some_and(|seconds| seconds > 0);
+        let is_admitted = |one: &Difference| {
+            let ours = one.ours.as_ref().map(Value::to_string).unwrap_or_default();
+            ["got DELETE", "ValidatingAdmissionPolicy", "resulted in error"].iter().any(|words| ours.contains(words))
+        };
+        match self.step.title.as_str() {
+            "delete" => is_repeated && self.codes.1 == 200 && self.differences.iter().any(is_admitted),
+            "delete all" => matches!(self.codes.1, 403 | 422) && self.is_only_in(&["/body/details/name"]),
+            _ => false,
+        }
+    }
+
     /// After a strategic merge patch, Kubernetes omits the keys of maps from the path of an unknown field.
     pub(super) fn names_map_key(&self) -> bool {
         let is_unknown =

@@ -57,6 +57,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.mutates_unfit_object(),
         "A mutating policy also works on a Scale, an Eviction, another version of a built-in kind, and an object that \
          does not fit its schema."),
+    (|m| m.admits_more_of_deletion(),
+        "Admission also sees a repeated deletion of a terminating pod, and the name of each object of a deleted collection."),
     (|m| m.names_map_key(), WORDING),
     (|m| m.converts_without_metadata(),
         "An apply does not fail because it sends a conversion webhook an object with missing or null metadata."),
