@@ -145,22 +145,5 @@ fn check_object(object: &Value, at: &Path, causes: &mut Causes) {
             cause.field = at.child(&cause.field).to_string();
             causes.push(cause);
         }
-        for (index, entry) in meta::managed_fields(object).iter().enumerate() {
-            check_manager(entry, &at.child("metadata").child("managedFields").index(index), causes);
-        }
     }
-}
-
-/// The server writes only the outer object's managedFields itself.
-fn check_manager(entry: &Value, at: &Path, causes: &mut Causes) {
-    let text = |field: &str| entry[field].as_str().unwrap_or_default();
-    match text("operation") {
-        "Apply" | "Update" => {}
-        "" => causes.required(&at.child("operation"), "must not be empty"),
-        other => causes.not_supported(&at.child("operation"), other, &["Apply", "Update"]),
-    }
-    if !["", "FieldsV1"].contains(&text("fieldsType")) {
-        causes.invalid(&at.child("fieldsType"), text("fieldsType"), "must be `FieldsV1`");
-    }
-    causes.invalid_each(&at.child("manager"), text("manager"), &validation::field_manager(text("manager")));
 }

@@ -19,6 +19,7 @@ mod tests;
 
 pub use configuration::merge_configuration;
 pub use fields::{Element, FieldSet};
+pub use managed::check_managers;
 pub use reach::keeps_metadata;
 #[allow(deprecated)]
 pub use scale::{scale_owners, scale_owners_by_version, settle_scale, settle_scale_by_version};
@@ -192,10 +193,11 @@ impl<'a> Writer<'a> {
             Value::Array(given) if self.subresource.is_empty() => Some(given),
             _ => None,
         };
-        let mut listed = match given {
-            Some(given) if given.len() <= 1 && given.iter().all(|entry| entry == &json!({})) => Vec::new(),
-            Some(given) if given == stored || given.iter().all(|entry| Entry::from_value(entry).is_some()) => given,
-            _ => stored.to_vec(),
+        let (mut listed, is_edited) = match given {
+            Some(given) if given.len() <= 1 && given.iter().all(|entry| entry == &json!({})) => (Vec::new(), true),
+            Some(given) if given == stored => (given, false),
+            Some(given) if check_managers(&given).is_ok() => (given, true),
+            _ => (stored.to_vec(), false),
         };
         if old.is_some() && listed.is_empty() {
             return;
@@ -204,9 +206,9 @@ impl<'a> Writer<'a> {
         let empty = json!({});
         let (old, mut mine) = (old.unwrap_or(&empty), self.entry(false));
         let own = self.reach(compare_stored(self.schema, old, new));
-        let (mut entries, unread) = match self.schema.is_custom() {
-            // Its schema may have changed, so the written paths do not say which entries are concerned.
-            true => (listed.iter().filter_map(Entry::from_value).collect(), Vec::new()),
+        let (mut entries, unread) = match is_edited || self.schema.is_custom() {
+            // The entries or the schema may have changed, so the written paths do not say which entries are concerned.
+            true => (managed::read_distinct(&listed), Vec::new()),
             false => managed::read_concerned(listed, &mine, [&own.written, &own.removed]),
         };
         self.adapt(&mut entries);

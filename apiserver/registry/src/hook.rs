@@ -21,6 +21,9 @@ pub trait WriteHook: Send + Sync {
         Ok(())
     }
 
+    /// Called when an apply has merged its configuration without a conflict.
+    fn merged(&self) {}
+
     /// Mutating admission. Runs after the request was merged into the current state, and before the strategy
     /// and the validation.
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()>;

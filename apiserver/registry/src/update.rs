@@ -200,6 +200,7 @@ impl Step<'_> {
         let Owners::Applied { force } = self.owners else { return Ok((made, self.request.subresource != "scale")) };
         let (schema, now) = (self.store.resource.schema(), self.store.now());
         let (applied, is_changed) = self.store.writer(self.request, &schema, &now).apply(current, &made, force).await?;
+        self.hook.merged();
         Ok((applied, is_changed || !schema.is_custom()))
     }
 

@@ -173,11 +173,8 @@ impl Lister for CacheLister {
     /// Every binding asks for them, so the node is not decoded.
     async fn node_labels(&self, node: &str, keys: &[&'static str]) -> ApiResult<Vec<(&'static str, String)>> {
         let Some(storage) = self.storage("", "nodes") else { return Ok(Vec::new()) };
-        match storage.get(node, Freshness::Any).await {
-            Ok(node) => Ok(keys.iter().filter_map(|key| Some((*key, node.selectable().label(key)?.into()))).collect()),
-            Err(error) if error.is_not_found() => Ok(Vec::new()),
-            Err(error) => Err(error),
-        }
+        let Some(node) = find(&*storage, node, Freshness::Any).await? else { return Ok(Vec::new()) };
+        Ok(keys.iter().filter_map(|key| Some((*key, node.selectable().label(key)?.into()))).collect())
     }
 
     fn resource_of(&self, kind: &GroupVersionKind) -> Option<&'static ResourceInfo> {

@@ -50,6 +50,9 @@ pub trait Versions: Sync {
     /// # Errors
     /// If it does not fit its schema.
     fn finish(&self, object: &mut Value, version: &Version) -> ApiResult<()>;
+
+    /// Takes each object that a mutation has replaced, so that a request without mutations needs no copy of it.
+    fn replaced(&self, _earlier: Value) {}
 }
 
 impl dyn Versions + '_ {
@@ -92,6 +95,8 @@ impl dyn Versions + '_ {
         self.finish(&mut patched, own)?;
         zeros::spell_like(&own.schema, &mut patched, object);
         zeros::keep_same_status(&own.schema, &mut patched, object);
-        Ok(std::mem::replace(object, patched) != *object)
+        let is_changed = patched != *object;
+        self.replaced(std::mem::replace(object, patched));
+        Ok(is_changed)
     }
 }

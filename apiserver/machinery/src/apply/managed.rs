@@ -1,6 +1,6 @@
 //! `metadata.managedFields`: the managers and the fields that each owns.
 
-use std::sync::LazyLock;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use serde_json::{json, Value};
 
@@ -30,10 +30,11 @@ const ANCIENT: &str = "ancient-changes";
 impl Entry {
     /// True if both are the same owner: for apply in whatever version.
     pub fn same_owner(&self, other: &Entry) -> bool {
-        self.manager == other.manager
-            && self.applied == other.applied
-            && self.subresource == other.subresource
-            && (self.applied || self.api_version == other.api_version)
+        self.owner() == other.owner()
+    }
+
+    fn owner(&self) -> (&str, &str, Option<&str>) {
+        (&self.manager, &self.subresource, (!self.applied).then_some(&self.api_version))
     }
 
     /// As conflicts name the owner.
@@ -61,7 +62,7 @@ impl Entry {
             api_version: text("apiVersion"),
             subresource: text("subresource"),
             time: text("time"),
-            fields: FieldSet::from_value(value.get("fieldsV1")?)?,
+            fields: fields_of(value)?,
         })
     }
 
@@ -81,6 +82,39 @@ impl Entry {
         }
         out
     }
+}
+
+fn fields_of(entry: &Value) -> Option<FieldSet> {
+    match &entry["fieldsV1"] {
+        Value::Null => Some(FieldSet::default()),
+        fields => FieldSet::from_value(fields),
+    }
+}
+
+/// Checks the entries that a client or a webhook has written.
+///
+/// # Errors
+/// Why the first malformed one cannot be read.
+pub fn check_managers(entries: &[Value]) -> Result<(), String> {
+    entries.iter().enumerate().try_for_each(|(index, entry)| match text(entry, "fieldsType") {
+        _ if !matches!(text(entry, "operation"), "Apply" | "Update") => {
+            Err("operation must be `Apply` or `Update`".into())
+        }
+        _ if text(entry, "apiVersion").is_empty() => Err("apiVersion must not be empty".into()),
+        "FieldsV1" => {
+            fields_of(entry).map(drop).ok_or_else(|| format!("invalid fieldsV1 in managed fields entry {index}"))
+        }
+        "" => Err(format!("missing fieldsType in managed fields entry {index}")),
+        other => Err(format!("invalid fieldsType {} in managed fields entry {index}", quoted(other))),
+    })
+}
+
+/// Reads the last entry of each owner.
+pub fn read_distinct(listed: &[Value]) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = listed.iter().rev().filter_map(Entry::from_value).collect();
+    entries.sort_by(|a, b| a.owner().cmp(&b.owner()));
+    entries.dedup_by(|a, b| a.same_owner(b));
+    entries
 }
 
 /// Reads an object's entries; `None` if one is malformed.
@@ -153,32 +187,28 @@ pub fn strip(set: &mut FieldSet) {
     }
 }
 
-/// Merges the oldest Update entries into one a version, so that their number stays bounded.
+/// Merges the oldest Update entries into one for each version, so that their number stays bounded.
 fn cap(entries: &mut Vec<Entry>) {
-    let updates = entries.iter().filter(|e| !e.applied && e.subresource.is_empty()).count();
-    if updates <= UPDATE_MANAGERS_MAX {
+    let mut surplus = entries.iter().filter(|entry| !entry.applied).count().saturating_sub(UPDATE_MANAGERS_MAX);
+    if surplus == 0 {
         return;
     }
-    let mut order: Vec<usize> =
-        (0..entries.len()).filter(|i| !entries[*i].applied && entries[*i].subresource.is_empty()).collect();
-    order.sort_by(|a, b| entries[*a].time.cmp(&entries[*b].time));
-    // One more than the surplus goes, since what they are merged into is one again.
-    order.truncate(updates - UPDATE_MANAGERS_MAX + 1);
-    order.sort_unstable();
-    let mut ancient: Vec<Entry> = Vec::new();
-    for index in order.into_iter().rev() {
-        let entry = entries.remove(index);
-        match ancient.iter_mut().find(|a| a.api_version == entry.api_version) {
-            Some(bucket) => {
-                bucket.fields.union(entry.fields);
-                if bucket.time < entry.time {
-                    bucket.time = entry.time;
-                }
+    let mut updates: Vec<Entry> = entries.extract_if(.., |entry| !entry.applied).collect();
+    // The result of earlier merges comes first, so that a version never gets a second one.
+    updates.sort_by(|a, b| (a.manager != ANCIENT, &a.time, a.owner()).cmp(&(b.manager != ANCIENT, &b.time, b.owner())));
+    let mut oldest = BTreeMap::<String, Entry>::new();
+    for entry in updates {
+        match oldest.get_mut(&entry.api_version) {
+            None => drop(oldest.insert(entry.api_version.clone(), entry)),
+            Some(merged) if surplus > 0 => {
+                merged.fields.union(entry.fields);
+                (merged.manager, merged.subresource, merged.time) = (ANCIENT.into(), String::new(), entry.time);
+                surplus -= 1;
             }
-            None => ancient.push(Entry { manager: ANCIENT.to_owned(), ..entry }),
+            Some(_) => entries.push(entry),
         }
     }
-    entries.extend(ancient);
+    entries.extend(oldest.into_values());
 }
 
 /// A new, empty entry.

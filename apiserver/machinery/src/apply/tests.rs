@@ -216,6 +216,22 @@ fn the_number_of_update_managers_is_bounded() {
         .any(|(name, fields)| name == "ancient-changes" && fields.contains(&".metadata.labels.l0".to_owned())));
 }
 
+proptest! {
+    /// All in one second, and with names on both sides of `ancient-changes`, so that it is not always the oldest.
+    #[test]
+    fn merging_old_managers_loses_no_field_and_repeats_no_manager(names in prop::collection::vec("a[a-z]", 10..24)) {
+        let mut object = applied(None, json!({"paused": true}), "me").unwrap();
+        for (index, name) in names.iter().enumerate() {
+            let before = object.clone();
+            meta::set_label(&mut object, &format!("l{index}"), Some("x"));
+            track_update(&deployment(), Some(&before), &mut object, name, "", T1);
+        }
+        let owners: std::collections::BTreeMap<_, _> = owners(&object).into_iter().collect();
+        prop_assert_eq!(owners.len(), meta::managed_fields(&object).len());
+        prop_assert_eq!(owners.values().flatten().filter(|path| path.contains("labels.l")).count(), names.len());
+    }
+}
+
 #[test]
 fn the_annotation_of_kubectl_is_dropped_when_it_outgrows_the_limit() {
     const KEY: &str = "kubectl.kubernetes.io/last-applied-configuration";

@@ -2,11 +2,13 @@ use std::{cell::LazyCell, collections::BTreeSet};
 
 use serde_json::Value;
 
-use crate::constants::ANNOTATIONS_BYTES_MAX;
+use crate::constants::{ANNOTATIONS_BYTES_MAX, FIELD_MANAGER_BYTES_MAX};
 use crate::field::{Causes, Path};
 use crate::meta;
 
 use super::{dns1123_label, label_value, qualified_name};
+
+const SUBRESOURCE_BYTES_MAX: usize = 256;
 
 /// Errors of a new object's metadata. `name_rule` is the kind's rule for names; a `generateName` is checked
 /// by the same rule as the prefix it is.
@@ -48,6 +50,11 @@ fn common(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
     labels(object, &path.child("labels"), causes);
     annotations(object, &path.child("annotations"), causes);
     owners(object, old, &path.child("ownerReferences"), causes);
+    let found = managers(object, path);
+    // Earlier releases stored them unchecked, and most clients do not touch them.
+    if !found.is_empty() && managers(old, path).is_empty() {
+        causes.extend(found);
+    }
     for finalizer in meta::finalizers(object) {
         let at = path.child("finalizers");
         causes.invalid_each(&at, finalizer, &qualified_name(finalizer));
@@ -57,6 +64,31 @@ fn common(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
         let detail = "finalizer orphan and foregroundDeletion cannot be both set";
         causes.invalid(&path.child("finalizers"), meta::finalizers(object), detail);
     }
+}
+
+fn managers(object: &Value, path: &Path) -> Causes {
+    let mut causes = Causes::new();
+    for (index, entry) in meta::managed_fields(object).iter().enumerate() {
+        let text = |field: &str| entry[field].as_str().unwrap_or_default();
+        let at = |field: &str| path.child("managedFields").index(index).child(field);
+        match text("operation") {
+            "Apply" | "Update" => {}
+            "" => causes.required(&at("operation"), "must not be empty"),
+            other => causes.not_supported(&at("operation"), other, &["Apply", "Update"]),
+        }
+        if !["", "FieldsV1"].contains(&text("fieldsType")) {
+            causes.invalid(&at("fieldsType"), text("fieldsType"), "must be `FieldsV1`");
+        }
+        if text("manager").contains(char::is_control) {
+            causes.invalid(&at("manager"), text("manager"), "should only contain printable characters");
+        }
+        for (field, bytes_max) in [("manager", FIELD_MANAGER_BYTES_MAX), ("subresource", SUBRESOURCE_BYTES_MAX)] {
+            if text(field).len() > bytes_max {
+                causes.too_long(&at(field), bytes_max);
+            }
+        }
+    }
+    causes
 }
 
 /// Errors of finalizers that have no domain and are none of the known ones. Custom resources may have such.
@@ -171,4 +203,26 @@ pub fn object_meta_update(new: &Value, old: &Value, causes: &mut Causes) {
         causes.invalid(&path.child("resourceVersion"), "", "must be specified for an update");
     }
     common(new, old, &path, causes);
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_manager_beyond_a_limit_is_refused_unless_it_is_stored() {
+        for (field, bytes_max) in [("manager", FIELD_MANAGER_BYTES_MAX), ("subresource", SUBRESOURCE_BYTES_MAX)] {
+            let [longest, too_long] = [bytes_max, bytes_max + 1].map(|bytes| {
+                let entry = json!({"operation": "Update", field: "m".repeat(bytes)});
+                json!({"metadata": {"resourceVersion": "1", "managedFields": [entry]}})
+            });
+            for (new, old, errors) in [(&too_long, &longest, 1), (&too_long, &too_long, 0)] {
+                let mut causes = Causes::new();
+                object_meta_update(new, old, &mut causes);
+                assert_eq!(causes.len(), errors, "{field}");
+            }
+        }
+    }
 }

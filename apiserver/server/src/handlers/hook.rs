@@ -29,6 +29,7 @@ pub(super) struct Hook<'a> {
     services: Option<ServiceAllocation>,
     /// Whether quota has been charged, so that a retried write is charged once.
     charged: AtomicBool,
+    has_merged: AtomicBool,
 }
 
 impl<'a> Hook<'a> {
@@ -56,7 +57,13 @@ impl<'a> Hook<'a> {
             ServiceAllocation::new(pools, storage, dry_run, call.context.now_unix_s)
         };
         let services = is_service.then(allocation);
-        Self { call, request, delete_options: Value::Null, dry_run, services, charged: AtomicBool::new(false) }
+        let (charged, has_merged) = Default::default();
+        Self { call, request, delete_options: Value::Null, dry_run, services, charged, has_merged }
+    }
+
+    /// Whether an apply has merged its configuration, even if it failed afterwards.
+    pub(super) fn has_merged(&self) -> bool {
+        self.has_merged.load(Ordering::Relaxed)
     }
 
     /// For a deletion with these options.
@@ -99,6 +106,7 @@ impl<'a> Hook<'a> {
     }
 
     /// An object as validating webhooks and policies see it: only its Scale, or a token request with its default audiences.
+    /// NodeRestriction must see the audiences as they were sent.
     fn as_admitted<'o>(&self, object: &'o Value) -> Cow<'o, Value> {
         if self.is_scale() {
             return Cow::Owned(self.call.store.scale_of(object));
@@ -139,11 +147,12 @@ impl<'a> Hook<'a> {
     async fn run_mutating(
         &self,
         request: &Request,
+        versions: &StoreVersions<'_>,
         object: &mut Value,
         old: Option<&Value>,
         notes: &mut Notes,
     ) -> ApiResult<bool> {
-        let (state, versions) = (self.call.state, &StoreVersions::new(request, &self.call.store));
+        let state = self.call.state;
         let input = AdmissionInput { request, versions, authorizer: &state.authorizer };
         let (mut of_policies, mut of_webhooks) = (Rounds::default(), Rounds::default());
         // Reinvocation: a changed object may need the additions of other mutators, so there can be a second round.
@@ -195,6 +204,10 @@ impl WriteHook for Hook<'_> {
         self.call.state.authorizer.authorize_fresh(&attributes).await.check(&attributes)
     }
 
+    fn merged(&self) {
+        self.has_merged.store(true, Ordering::Relaxed);
+    }
+
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()> {
         let _timer = Phase::Admission.timer(&self.call.state.env);
         let request = self.request(operation, Some(object), old);
@@ -206,11 +219,15 @@ impl WriteHook for Hook<'_> {
         }
         let (mut scale, seen_old) =
             (self.is_scale().then(|| store.scale_of(object)), old.map(|old| self.as_admitted(old)));
-        let outcome =
-            self.run_mutating(&request, scale.as_mut().unwrap_or(object), seen_old.as_deref(), &mut notes).await;
+        let (versions, seen) = (StoreVersions::new(&request, store), scale.as_mut().unwrap_or(object));
+        let outcome = self.run_mutating(&request, &versions, seen, seen_old.as_deref(), &mut notes).await;
         // The notes of an earlier attempt, which lost its compare-and-set, are replaced.
         *self.call.notes() = notes;
-        match (outcome?, scale) {
+        let is_changed = outcome?;
+        if let Some(original) = versions.original.get() {
+            self.call.warn(owners::restore_managers(seen, original).into_iter().collect());
+        }
+        match (is_changed, scale) {
             (true, Some(scale)) => *object = store.with_scale(self.call.name(), object, &scale)?,
             // The URL decides where the object is stored. The validation of an update refuses another name.
             (true, None) if request.kind == store.info().gvk() => {

@@ -1,8 +1,8 @@
-//! Removes repeated owner references, which old controllers send.
+//! Repairs the owners of an object and of its fields, which old controllers and webhooks damage.
 
 use std::collections::BTreeSet;
 
-use keelstone_machinery::meta;
+use keelstone_machinery::{apply::check_managers, meta};
 use serde_json::Value;
 
 /// For the body of a create or an update. Returns the warning if there were duplicates.
@@ -13,6 +13,17 @@ pub(super) fn dedup_sent(object: &mut Value) -> Option<String> {
 /// For the result of a patch or of mutating admission.
 pub(super) fn dedup_admitted(object: &mut Value) -> Option<String> {
     dedup(object, " after mutating admission happens")
+}
+
+/// Restores the managedFields that mutating admission has made unreadable, and returns the warning about it.
+pub(super) fn restore_managers(object: &mut Value, original: &Value) -> Option<String> {
+    let mutated = Some(meta::managed_fields(object)).filter(|mutated| *mutated != meta::managed_fields(original))?;
+    let fault = check_managers(mutated).err()?;
+    meta::set(object, "managedFields", original["metadata"]["managedFields"].clone());
+    Some(format!(
+        ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated \
+         mutating admission controller; please fix your requests: {fault}"
+    ))
 }
 
 fn dedup(object: &mut Value, when: &str) -> Option<String> {

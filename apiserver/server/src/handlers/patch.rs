@@ -112,7 +112,10 @@ impl Patch {
     pub(super) fn put_on(&self, current: Option<&Value>) -> ApiResult<Value> {
         if self.is_apply() {
             let Self { schema, manager, force, subresource, now, .. } = self;
-            return apply::apply(schema, current, self.configuration()?, manager, *force, subresource, now);
+            let warnings = self.check_configuration()?;
+            let applied = apply::apply(schema, current, &self.body, manager, *force, subresource, now)?;
+            self.warn(warnings);
+            return Ok(applied);
         }
         let current = current.ok_or_else(ApiStatus::no_such_path)?;
         self.try_on(current).or_else(|error| {
@@ -136,15 +139,14 @@ impl Patch {
         Ok(patched)
     }
 
-    /// The body of an apply, which must say its kind.
-    fn configuration(&self) -> ApiResult<&Value> {
+    /// Checks the body of an apply. As in Kubernetes, the client gets these warnings only if the body can be merged.
+    fn check_configuration(&self) -> ApiResult<Vec<String>> {
         let given = meta::gvk(&self.body);
         if given != *self.schema.gvk() {
             let (group, version, kind) = (given.group, given.version, given.kind);
             return Err(ApiStatus::bad_request(format!("invalid object type: {group}/{version}, Kind={kind}")));
         }
-        self.warn(schema::report(self.schema.gvk(), Vec::new(), &self.duplicates, self.validation)?);
-        Ok(&self.body)
+        schema::report(self.schema.gvk(), Vec::new(), &self.duplicates, self.validation)
     }
 
     /// The object must still be of its kind and fit its schema. A strategic merge patch cannot change the kind.
@@ -172,17 +174,7 @@ impl Patch {
         *self.warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
     }
 
-    pub(super) fn warnings(&self, refusal: Option<&ApiStatus>) -> Vec<String> {
-        // Kubernetes looks for the duplicate keys of a configuration only after it has merged it.
-        let is_unmerged = |error: &ApiStatus| match error.code {
-            404 => !self.subresource.is_empty(),
-            // Only a conflict between managers has causes.
-            409 => error.details.as_ref().is_some_and(|details| !details.causes.is_empty()),
-            code => code == 400,
-        };
-        if self.is_apply() && refusal.is_some_and(is_unmerged) {
-            return Vec::new();
-        }
+    pub(super) fn warnings(&self) -> Vec<String> {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -210,18 +202,23 @@ impl Call<'_> {
         let patch = Patch::read(self, &body, &schema, &request.manager)?;
         let (hook, namespace, name) = (Hook::new(self, request.dry_run), self.list_namespace(), self.name());
         let outcome = if patch.is_apply() {
-            let configuration = patch.configuration();
-            if configuration.is_err() && !patch.subresource.is_empty() {
+            let checked = patch.check_configuration();
+            if checked.is_err() && !patch.subresource.is_empty() {
                 // An apply to a subresource creates nothing, so a missing object is the first error.
                 self.store.get(namespace, name, "").await?;
             }
-            self.store.apply(&request, namespace, name, configuration?, patch.force, &hook).await
+            let warnings = checked?;
+            let outcome = self.store.apply(&request, namespace, name, &patch.body, patch.force, &hook).await;
+            if hook.has_merged() {
+                patch.warn(warnings);
+            }
+            outcome
         } else {
             let make = |current: Option<&Value>| patch.put_on(current);
             self.store.patch(&request, namespace, name, &PatchRequest { make: &make, apply: false }, &hook).await
         };
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
-        self.warn(patch.warnings(outcome.as_ref().err()));
+        self.warn(patch.warnings());
         self.written(&outcome?)
     }
 }

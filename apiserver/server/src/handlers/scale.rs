@@ -29,9 +29,7 @@ impl Call<'_> {
             let patch = Patch::read(self, &body, &schema, &request.manager)?;
             let make = |current: Option<&Value>| patch.put_on(current);
             let change = PatchRequest { make: &make, apply: patch.is_apply() };
-            let outcome = self.store.update_scale(&request, namespace, name, &change, &hook).await;
-            let warnings = patch.warnings(outcome.as_ref().err());
-            (outcome, warnings)
+            (self.store.update_scale(&request, namespace, name, &change, &hook).await, patch.warnings())
         };
         self.warn(warnings);
         Ok(respond::object(StatusCode::OK, &outcome?, style))

@@ -8,7 +8,7 @@ use keelstone_access::admission::{
     Request,
 };
 use keelstone_machinery::{
-    schema::Schema,
+    schema::{FieldValidation, Schema},
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{ResourceStore, SharedResource};
@@ -19,15 +19,17 @@ pub(super) struct StoreVersions<'a> {
     store: &'a ResourceStore,
     /// The request's version, and the others. Without webhooks and policies, nothing asks for them.
     all: OnceLock<(Version, Vec<Version>)>,
+    /// The object before its first mutation by a webhook or a policy.
+    pub original: OnceLock<Value>,
 }
 
 impl<'a> StoreVersions<'a> {
     pub(super) fn new(request: &'a Request, store: &'a ResourceStore) -> Self {
-        Self { request, store, all: OnceLock::new() }
+        Self { request, store, all: OnceLock::new(), original: OnceLock::new() }
     }
 
     fn all(&self) -> &(Version, Vec<Version>) {
-        let Self { request, store, all } = self;
+        let Self { request, store, all, .. } = self;
         all.get_or_init(|| {
             let is_own_kind = request.kind == store.info().gvk();
             let schema =
@@ -59,8 +61,10 @@ impl Versions for StoreVersions<'_> {
     }
 
     fn finish(&self, object: &mut Value, version: &Version) -> ApiResult<()> {
-        // Another version of a custom kind may lack fields that the client has sent.
-        if !version.schema.is_custom() || version.kind() == self.own().kind() {
+        if !version.schema.is_custom() {
+            version.schema.check_fields(object, &[], FieldValidation::Ignore)?;
+        } else if version.kind() == self.own().kind() {
+            // Not in another version, which may lack fields that the client has sent.
             version.schema.finish_applied(object)?;
         }
         let mut resources = [self.store.resource()].into_iter().chain(self.store.versions());
@@ -69,5 +73,9 @@ impl Versions for StoreVersions<'_> {
             resource.default(object);
         }
         Ok(())
+    }
+
+    fn replaced(&self, earlier: Value) {
+        self.original.get_or_init(|| earlier);
     }
 }

@@ -69,6 +69,7 @@ impl Policies {
                     continue;
                 }
             }
+            let mut is_patched = false;
             for index in 0..invocation.program.mutations() {
                 let patch = |rights: &Rights<'_>| {
                     invocation.program.patch(index, &view.subject(invocation, &view.authorizer(rights)))
@@ -82,12 +83,15 @@ impl Policies {
                     Ok(mut new) => {
                         versions.finish(&mut new, version)?;
                         view.object = Cow::Owned(zeros::as_go(&version.schema, new));
+                        is_patched = true;
                     }
                     Err(error) => fault(error),
                 }
             }
-            let mutated = view.object.into_owned();
-            changed |= versions.adopt(object, mutated, version).await?;
+            if is_patched {
+                let mutated = view.object.into_owned();
+                changed |= versions.adopt(object, mutated, version).await?;
+            }
             if invocation.policy["spec"]["reinvocationPolicy"] == "IfNeeded" {
                 rounds.called(&id);
             }
