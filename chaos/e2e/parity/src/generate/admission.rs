@@ -46,8 +46,10 @@ pub fn program(seed: u64) -> Program {
     let (mut setup, mut cleanup) = (Vec::new(), Vec::new());
     for (plural, name, template) in CATALOG.choices.choose_multiple(&mut random, count).flatten() {
         // Kubernetes' mutating policies fail on another version of a built-in kind, and on most subresources.
+        if name.starts_with("MutatingAdmissionPolicy") && !kind.is_custom && kind.versions.len() > 1 {
+            continue;
+        }
         let subresources = match name.as_str() {
-            "MutatingAdmissionPolicy" if !kind.is_custom && kind.versions.len() > 1 => continue,
             "MutatingAdmissionPolicy" => ["", "", "", "/status"],
             _ => ["", "/*", "/*", "/status"],
         };
@@ -70,7 +72,12 @@ pub fn program(seed: u64) -> Program {
     for step in program.steps.iter_mut().filter(|step| step.title == "scale") {
         remove(&mut step.body, "/metadata/labels");
     }
-    program.steps.extend(cleanup);
+    // The comparison must know whether a deletion is a repeated one, and the response to an eviction does not show that.
+    let with_read = |step: Step| {
+        let url = step.line.strip_prefix("DELETE ").filter(|_| step.title == "delete");
+        url.map(|url| Step::new("get", "GET", url)).into_iter().chain([step])
+    };
+    program.steps = program.steps.into_iter().flat_map(with_read).chain(cleanup).collect();
     program
 }
 

@@ -27,7 +27,9 @@ parts:
     reinvocationPolicy: *again
     clientConfig!:
       caBundle!: "${ca}"
-      url!: {any: ["${webhook}/label", "${webhook}/label", "${webhook}/copy", "${webhook}/drop", "${webhook}/move", "${webhook}/deny"]}
+      url!:
+        any: ["${webhook}/label", "${webhook}/label", "${webhook}/copy", "${webhook}/drop", "${webhook}/null",
+              "${webhook}/move", "${webhook}/spoil", "${webhook}/deny"]
   - &constraints {<<: *matching, resourceRules!: *rules}
   - &binding
     policyName!: "@namespace@"

@@ -5,6 +5,7 @@ mod definition;
 mod design;
 mod extras;
 mod focus;
+mod managers;
 mod odd;
 mod policy;
 mod schema;

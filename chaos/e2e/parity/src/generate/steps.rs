@@ -12,6 +12,7 @@ use serde_json::{json, Value};
 use super::{
     extras::Extras,
     focus::Focus,
+    managers,
     odd::{self, pointers},
     policy,
     template::{sample, Extent},
@@ -24,7 +25,7 @@ const MERGE: &str = "merge-patch+json";
 const STRATEGIC: &str = "strategic-merge-patch+json";
 pub(super) const JSON_PATCH: &str = "json-patch+json";
 /// The API server has special rules for `kubectl`.
-const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
+pub(super) const MANAGERS: [&str; 3] = ["one", "two", "kubectl"];
 /// The chance that a program has extra fields, and the number of bodies that show which fields its templates have.
 const EXTRAS_CHANCE: f64 = 0.7;
 const SAMPLES: usize = 8;
@@ -149,7 +150,7 @@ impl<'a> Steps<'a> {
             (41..=45, _) => return self.update(subresource),
             (46..=54, _) => self.apply(subresource, Extent::Part),
             (55..=60, _) => self.delete(),
-            (61, _) => self.write("reset managers", "PATCH", "", MERGE, json!({"metadata": {"managedFields": [{}]}})),
+            (61, _) => self.edit_managers(),
             (62..=64, _) => self.read(subresource),
             (65..=74, Some((name, template))) => self.act(name, template),
             (65..=79, _) => self.apply("", Extent::Whole),
@@ -346,6 +347,11 @@ impl<'a> Steps<'a> {
             odd::spoil(&mut self.random, &self.focus.oddity, &mut body, &other);
         }
         Step { title: subresource.into(), ..self.write("", "POST", subresource, "json", body) }
+    }
+
+    fn edit_managers(&mut self) -> Step {
+        let body = json!({"metadata": {"managedFields": managers::list(&mut self.random, self.kind)}});
+        self.write("edit managers", "PATCH", "", MERGE, body)
     }
 
     fn remove_finalizers(&mut self) -> Step {

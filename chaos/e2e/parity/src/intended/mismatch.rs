@@ -25,6 +25,8 @@ const FOUND_AFTER_CONFLICTS: [&str; 7] = [
     "quantities must match",
     "strict decoding error",
 ];
+/// Words of the refusals and warnings of webhooks, policies and their match conditions.
+const OF_ADMISSION: [&str; 3] = ["webhook ", "ValidatingAdmissionPolicy '", "resulted in error"];
 
 pub(crate) struct Mismatch<'a> {
     pub step: &'a Step,
@@ -44,7 +46,11 @@ pub(crate) struct Mismatch<'a> {
 
 impl Mismatch<'_> {
     pub(super) fn spoils_metadata_by_status(&self) -> bool {
-        self.codes == (422, 200)
+        // Validating admission comes after the validation.
+        let is_valid =
+            self.codes.1 == 200 || OF_ADMISSION.iter().any(|words| text(&self.theirs["message"]).contains(words));
+        self.codes.0 == 422
+            && is_valid
             && self.writes_status()
             && all_causes(self.ours, |cause| {
                 text(&cause["message"]).contains("standard finalizer")
@@ -215,7 +221,7 @@ impl Mismatch<'_> {
         let is_repeated = meta::deletion_grace_period_s(self.before).is_some_and(|seconds| seconds > 0);
         let is_admitted = |one: &Difference| {
             let ours = one.ours.as_ref().map(Value::to_string).unwrap_or_default();
-            ["got DELETE", "ValidatingAdmissionPolicy", "resulted in error"].iter().any(|words| ours.contains(words))
+            OF_ADMISSION.iter().any(|words| ours.contains(words))
         };
         match self.step.title.as_str() {
             "delete" => is_repeated && self.codes.1 == 200 && self.differences.iter().any(is_admitted),

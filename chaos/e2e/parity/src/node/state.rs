@@ -369,6 +369,34 @@ mod tests {
     }
 
     #[test]
+    fn only_a_resize_of_the_pods_limits_excuses_the_cgroup_of_an_ephemeral_container() {
+        let is_same = |event: &str, limits: Value, name: &str| {
+            let spec = json!({"ephemeralContainers": [{"name": "debug"}], "resources": {"limits": limits}});
+            let [ours, theirs] = ["1", "2"].map(|limit| State {
+                events: [event.to_owned()].into(),
+                views: [(name.into(), json!({"cgroups": {"container": {"memory.max": limit}}}))].into(),
+                ..state(json!({"spec": spec, "status": {}}))
+            });
+            ours.to_value() == theirs.completed_by(&ours).to_value()
+        };
+        let (resized, limits) = ("Normal ResizeCompleted", || json!({"memory": "1"}));
+        assert!(is_same(resized, limits(), "debug"));
+        assert!(!is_same(resized, limits(), "a") && !is_same(resized, Value::Null, "debug"));
+        assert!(!is_same("Normal Started a", limits(), "debug"));
+    }
+
+    #[test]
+    fn only_a_hook_that_calls_another_container_may_fail() {
+        let is_overlooked = |name: &str, action: &str| {
+            let container = json!({"name": name, "lifecycle": {"preStop": {action: {}}}});
+            let quiet = state(json!({"spec": {"containers": [container]}, "status": {}}));
+            let failed = State { events: [format!("Warning FailedPreStopHook {name}")].into(), ..quiet.clone() };
+            quiet.to_value() == failed.to_value()
+        };
+        assert!(is_overlooked("b", "httpGet") && !is_overlooked("a", "httpGet") && !is_overlooked("b", "exec"));
+    }
+
+    #[test]
     fn a_failed_probe_excuses_only_the_kubelets_restart_of_the_other_containers() {
         let with = |restarts: [u32; 2]| {
             let status = |name, count| json!({"name": name, "restartCount": count, "state": {"running": {}}});

@@ -20,14 +20,15 @@ pub(super) fn respond(name: &str, request: &Value) -> Value {
         all[key] = value.into();
         json!({"op": "add", "path": format!("/metadata/{map}"), "value": all})
     };
+    let last_field = spec.and_then(|spec| spec.keys().max()).map(|key| format!("/spec/{key}"));
     let operation = match name {
         _ if metadata.is_null() => None,
         "label" => Some(set("labels", "team", "y")),
         "copy" => Some(set("annotations", "note", text(&metadata["labels"]["team"]))),
         "limit" => Some(json!({"op": "add", "path": "/spec/containers/0/resources/limits", "value": {"cpu": "1"}})),
-        "drop" if is_marked => {
-            spec.and_then(|spec| spec.keys().max()).map(|key| json!({"op": "remove", "path": format!("/spec/{key}")}))
-        }
+        "drop" if is_marked => last_field.map(|path| json!({"op": "remove", "path": path})),
+        "null" if is_marked => last_field.map(|path| json!({"op": "replace", "path": path, "value": null})),
+        "spoil" => Some(json!({"op": "add", "path": "/metadata/managedFields", "value": [{"operation": "Update"}]})),
         "move" if is_marked => Some(json!({"op": "add", "path": "/metadata/namespace", "value": "default"})),
         _ => None,
     };
