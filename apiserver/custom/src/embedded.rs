@@ -49,21 +49,26 @@ pub fn read(
     Ok(())
 }
 
-/// # Errors
-/// The text for the first embedded object whose apiVersion or kind is not a string.
-pub fn check_types(schema: &Schema, value: &Value, at: &Step) -> Result<(), String> {
+/// Drops each apiVersion and kind of an embedded object that is not a string. An apply to `status` can store one, and it
+/// must not make the later patches fail. `error` gets the text for the first one.
+pub fn drop_mistyped(schema: &Schema, value: &mut Value, at: &Step, error: &mut Option<String>) {
     match (value, &schema.items) {
-        (Value::Object(map), _) => map.iter().try_for_each(|(name, below)| {
+        (Value::Object(map), _) => map.retain(|name, below| {
             let at = Step::Field(at, name);
-            if schema.embedded && (name == "apiVersion" || name == "kind") && !below.is_string() {
-                return Err(format!("{}: Invalid value: {below}: must be a string", at.path(true)));
+            let is_mistyped = schema.embedded && (name == "apiVersion" || name == "kind") && !below.is_string();
+            if is_mistyped {
+                error.get_or_insert_with(|| format!("{}: Invalid value: {below}: must be a string", at.path(true)));
+            } else if let Some(inner) = schema.field(name) {
+                drop_mistyped(inner, below, &at, error);
             }
-            schema.field(name).map_or(Ok(()), |inner| check_types(inner, below, &at))
+            !is_mistyped
         }),
         (Value::Array(list), Some(inner)) => {
-            list.iter().enumerate().try_for_each(|(index, item)| check_types(inner, item, &Step::Index(at, index)))
+            for (index, item) in list.iter_mut().enumerate() {
+                drop_mistyped(inner, item, &Step::Index(at, index), error);
+            }
         }
-        _ => Ok(()),
+        _ => {}
     }
 }
 

@@ -161,10 +161,10 @@ impl CustomFields for Version {
     }
 
     fn prune(&self, object: &mut Value) -> Result<Vec<String>, String> {
-        let unknown = self.prune_applied(object)?;
-        embedded::check_types(&self.schema, object, &Step::Root)?;
+        let (unknown, mut error) = (self.prune_applied(object)?, None);
+        embedded::drop_mistyped(&self.schema, object, &Step::Root, &mut error);
         defaults::drop_nulls(&self.schema, object);
-        Ok(unknown)
+        error.map_or(Ok(unknown), Err)
     }
 
     fn check_configuration(&self, config: &Value) -> Result<(), String> {

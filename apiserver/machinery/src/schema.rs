@@ -346,6 +346,8 @@ impl Pruner {
                 *value = zero(shape)
             }
             Shape::Struct(id) => match value {
+                // For an apply, a struct without fields has no schema. Such is the subresource `status` of a CRD.
+                Value::Object(_) if self.mode == Mode::Configuration && self.facts.get(*id).fields.is_empty() => {}
                 Value::Object(map) => self.fields(*id, map, at, false),
                 _ => self.mistyped(owner, shape, value, at),
             },

@@ -83,6 +83,11 @@ impl Rules {
     pub fn validate(schema: &Json, at: &Path, causes: &mut Causes) {
         validate::validate(schema, at, causes);
     }
+
+    /// The errors of one schema's own rules that show without compiling them, so the schema may be invalid.
+    pub fn validate_texts(schema: &Json, at: &Path, causes: &mut Causes) {
+        validate::texts(schema, at, causes);
+    }
 }
 
 impl RuleTree {

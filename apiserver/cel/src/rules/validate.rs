@@ -43,7 +43,7 @@ fn rules<'a>(schema: &'a Json, at: &Path) -> impl Iterator<Item = (&'a Json, Pat
     schema[RULES].as_array().into_iter().flatten().enumerate().map(move |(index, rule)| (rule, at.index(index)))
 }
 
-fn texts(schema: &Json, at: &Path, causes: &mut Causes) {
+pub(super) fn texts(schema: &Json, at: &Path, causes: &mut Causes) {
     let has_break = |text: &str| text.trim().contains(['\n', '\r']);
     for (rule, at) in rules(schema, at) {
         let text = |name: &str| rule[name].as_str().unwrap_or_default();

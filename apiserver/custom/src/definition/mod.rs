@@ -15,6 +15,7 @@ mod warnings;
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{
+    codec,
     field::{Causes, Path},
     meta,
     validation::{dns1035_label, dns1123_subdomain},
@@ -49,6 +50,11 @@ pub fn default(definition: &mut Value) {
     }
     if !spec["conversion"].is_object() {
         spec["conversion"] = json!({"strategy": "None"});
+    }
+    // Kubernetes' internal type decodes defaults and enums, and has no place for an empty webhook.
+    codec::whole_floats_to_integers(spec);
+    if let Some(conversion) = spec["conversion"].as_object_mut() {
+        conversion.retain(|_, value| !value.as_object().is_some_and(|webhook| webhook.values().all(Value::is_null)));
     }
     let service = "/conversion/webhook/clientConfig/service";
     if let Some(service) = spec.pointer_mut(service).filter(|service| service.is_object() && service["port"].is_null())

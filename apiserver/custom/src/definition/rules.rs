@@ -87,12 +87,7 @@ fn check_part(schema: &Value, position: Position, at: &Path, causes: &mut Causes
     }
     check_words(schema, position, at, causes);
     check_lists(schema, at, causes);
-    // A missing rule is reported even if the others are not compiled.
-    for (index, rule) in items(schema, "x-kubernetes-validations").enumerate() {
-        if text(rule, "rule").trim().is_empty() {
-            causes.required(&at.child("x-kubernetes-validations").index(index).child("rule"), "rule is not specified");
-        }
-    }
+    Rules::validate_texts(schema, at, causes);
     check_below(schema, position, at, causes);
 }
 

@@ -45,7 +45,7 @@ impl Resource for CustomResource {
     /// The schema may be newer than the object. One of another version is left for its conversion.
     fn restore(&self, object: &mut Value) {
         if meta::gvk(object) == self.version.info.gvk() {
-            // A value that cannot be read stays as it is.
+            // What would be refused in a request must not fail a read.
             let _ = self.schema().prune(object);
             self.version.default(object);
         }
