@@ -34,6 +34,9 @@ const LAST_EVENTS: &str = "The last events of a deleted workload race with the g
 static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/Job .*/status/(startTime|completionTime|conditions/(Complete|Failed))$|^/events/Job ")
 });
+/// The places that also change when a finished Job's time to live expires.
+static JOB_REMOVAL: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r"^/(Job|Pod) [^/]*$|^/PodDisruptionBudget .*/status/|^/events/PodDisruptionBudget "));
 /// The places that change when a StatefulSet adopts a claim.
 static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners$|^/events/StatefulSet Normal SuccessfulUpdate$")
@@ -94,7 +97,9 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
     let is_recreated = program.steps.iter().any(|step| matches!(step, Step::Recreate));
     let is_gone = theirs.objects(meta::kind(&program.workload)).next().is_none();
     let is_kept = |one: &Difference| one.at.starts_with("/ReplicaSet ") && one.theirs.is_none();
-    if theirs.has_stuck_job() && all(|one| JOB_END.is_match(&one.at)) {
+    let expires = program.workload["spec"]["ttlSecondsAfterFinished"] == 0;
+    let is_of_end = |one: &Difference| JOB_END.is_match(&one.at) || expires && JOB_REMOVAL.is_match(&one.at);
+    if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
         Some(SUSPENDED)
     } else if is_recreated && theirs.has_waiting_set() && all(|one| one.theirs.is_none() && ADOPTION.is_match(&one.at))
     {
@@ -156,7 +161,8 @@ mod tests {
 
     /// Explains values that only we have at `places`, after a workload was created again.
     fn explained(kind: &'static str, workload: Option<&Value>, places: &[&str]) -> Option<&'static str> {
-        let program = Program { workload: json!({"kind": kind}), steps: vec![Step::Recreate], ..generate::program(1) };
+        let created = json!({"kind": kind, "spec": workload.map(|workload| &workload["spec"])});
+        let program = Program { workload: created, steps: vec![Step::Recreate], ..generate::program(1) };
         let objects = workload.iter().map(|object| (kind, Arc::new((*object).clone().into()))).collect();
         let difference = |at: &&str| Difference { at: (*at).into(), ours: Some(true.into()), theirs: None };
         let differences: Vec<_> = places.iter().map(difference).collect();
@@ -166,10 +172,13 @@ mod tests {
     #[test]
     fn an_intended_difference_needs_its_state_and_hides_no_other() {
         let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
+        let expiring = json!({"spec": {"ttlSecondsAfterFinished": 0}, "status": stuck["status"]});
+        assert_eq!(explained("Job", Some(&stuck), &["/Job w"]), None);
         let waiting = json!({"spec": {"podManagementPolicy": "OrderedReady", "replicas": 1}});
         let paused = json!({"spec": {"paused": true, "revisionHistoryLimit": 0}});
         for (kind, workload, place, sentence) in [
             ("Job", Some(&stuck), "/Job w/0/status/conditions/Failed", SUSPENDED),
+            ("Job", Some(&expiring), "/Job w", SUSPENDED),
             ("StatefulSet", Some(&waiting), "/PersistentVolumeClaim data-w-0/0/metadata/owners", CLAIMS),
             ("Deployment", Some(&paused), "/ReplicaSet w-hash1", PAUSED),
             ("Job", None, "/events/Job Normal SuccessfulCreate", LAST_EVENTS),

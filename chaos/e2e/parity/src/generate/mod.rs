@@ -137,7 +137,9 @@ fn program_for(seed: u64, mut random: StdRng, revisions: &[Kind]) -> Program {
     let count = random.random_range(STEPS_MAX / 2..=STEPS_MAX).div_ceil(later.len().max(1));
     let focus = focus::Focus::new(seed, &mut random);
     let mut generator = Steps::new(random, focus, kind);
-    let mut steps = generator.requests(count);
+    // Differences are judged by the stored object, which no dry run shows.
+    let read = kind.dry_object().map(|object| Step::new("get", "GET", &url_of(&kind.plural, object)));
+    let mut steps: Vec<Step> = read.into_iter().chain(generator.requests(count)).collect();
     for (index, kind) in later.iter().enumerate() {
         if index + 1 == later.len() {
             steps.extend(generator.rewrite_all());

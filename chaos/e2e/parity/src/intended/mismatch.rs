@@ -16,7 +16,8 @@ use crate::{
 const OWNERS: &str = "/body/metadata/managedFields";
 const GENERATION: &str = "/body/metadata/generation";
 /// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
-const FOUND_AFTER_CONFLICTS: [&str; 7] = [
+const FOUND_AFTER_CONFLICTS: [&str; 8] = [
+    "JSONSchemaProps.",
     "illegal base64",
     "Time",
     "cannot unmarshal number",
@@ -77,6 +78,18 @@ impl Mismatch<'_> {
             && pointers(data).iter().any(|pointer| data.pointer(pointer).is_some_and(Value::is_f64))
     }
 
+    pub(super) fn respells_raw_number(&self) -> bool {
+        let is_respelled = |one: &Difference| {
+            let stored = self.before.pointer(one.at.trim_start_matches("/body")).filter(|number| number.is_f64());
+            stored.is_some_and(|stored| {
+                one.ours.as_ref() == Some(stored) && one.theirs.as_ref().and_then(Value::as_f64) == stored.as_f64()
+            })
+        };
+        let follows = |one: &Difference| one.at == GENERATION || one.at.starts_with(OWNERS);
+        self.differences.iter().any(is_respelled)
+            && self.differences.iter().all(|one| is_respelled(one) || follows(one))
+    }
+
     pub(super) fn owns_added_hosts(&self) -> bool {
         let places = || self.differences.iter().map(|one| one.at.replace("~1", "/"));
         places().any(|at| at.ends_with(ADDED_HOSTS))
@@ -125,6 +138,25 @@ impl Mismatch<'_> {
         matches!((meta::kind(self.theirs), self.codes.1), ("Namespace", 202) | ("CustomResourceDefinition", 200 | 202))
             && self.step.title == "delete"
             && self.is_only_in(&["/body/metadata/finalizers"])
+    }
+
+    pub(super) fn deletes_definitions(&self) -> bool {
+        self.step.title == "delete all"
+            && self.ours["details"]["kind"] == "customresourcedefinitions"
+            && self.is_only_in(&["/body/details/kind"])
+    }
+
+    pub(super) fn has_rule_within_scalar(&self) -> bool {
+        let is_container = |schema: &Value| schema["x-kubernetes-int-or-string"] == true && schema["type"].is_string();
+        all_causes(self.ours, |cause| text(&cause["message"]).contains("failed to convert to declType"))
+            && pointers(&self.step.body).iter().filter_map(|at| self.step.body.pointer(at)).any(is_container)
+    }
+
+    pub(super) fn has_empty_keyword(&self) -> bool {
+        let versions = self.ours["spec"]["versions"].as_array().into_iter().flatten();
+        let mut keywords = versions.filter_map(|version| version["schema"]["openAPIV3Schema"].as_object()).flatten();
+        all_causes(self.theirs, |cause| text(&cause["message"]).contains("allowed at the root of the schema"))
+            && keywords.any(|(name, given)| value(name, given).is_none())
     }
 
     pub(super) fn owns_empty_lifecycle(&self) -> bool {
@@ -191,6 +223,17 @@ impl Mismatch<'_> {
     pub(super) fn has_list_for_format(&self) -> bool {
         let says_so = |status: &Value| text(&status["message"]).contains(r#"must be of type string: "array""#);
         says_so(self.ours) && !says_so(self.theirs)
+    }
+
+    pub(super) fn counts_pruned_field(&self) -> bool {
+        let counts_it = |cause: &Value| {
+            let unknown = format!("/{}/unknown", text(&cause["field"]).replace(['.', '['], "/").replace(']', ""));
+            cause["reason"] == "FieldValueTooMany"
+                && self.step.body.pointer(&unknown).is_some()
+                && self.ours.pointer(&unknown).is_none()
+        };
+        self.step.title.starts_with("apply")
+            && self.theirs["details"]["causes"].as_array().is_some_and(|all| all.iter().any(counts_it))
     }
 
     pub(super) fn has_fractional_factor(&self) -> bool {
@@ -381,11 +424,12 @@ fn has_port_twice(answer: &Value) -> bool {
 fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
     fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
         let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
-            let can_be_nil = now.is_array() || now.is_object() || now == "";
-            return our_fields.is_null() && can_be_nil && !before.is_null() && value("", now) == value("", before);
+            let can_be_nil = now.is_array() || now.is_object() || now.is_null() || now == "";
+            return our_fields.is_null() && can_be_nil && value("", now) == value("", before);
         };
         fields.iter().any(|(key, below)| {
-            key.strip_prefix("f:").is_some_and(|name| within(&our_fields[key], below, &now[name], &before[name]))
+            let both = key.strip_prefix("f:").and_then(|name| now.get(name).zip(before.get(name)));
+            both.is_some_and(|(now, before)| within(&our_fields[key], below, now, before))
         })
     }
     let lacks = |object: &Value, entry: &Value| {
