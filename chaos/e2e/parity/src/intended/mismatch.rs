@@ -236,6 +236,13 @@ impl Mismatch<'_> {
             && self.theirs["details"]["causes"].as_array().is_some_and(|all| all.iter().any(counts_it))
     }
 
+    pub(super) fn returns_pruned_field(&self) -> bool {
+        let is_removed = meta::deletion_timestamp(self.theirs).is_some() && meta::finalizers(self.theirs).is_empty();
+        let is_unknown =
+            |one: &Difference| one.ours.is_none() && ["/free", "/unknown"].iter().any(|name| one.at.ends_with(name));
+        self.step.title == "apply" && is_custom(self.theirs) && is_removed && self.differences.iter().all(is_unknown)
+    }
+
     pub(super) fn has_fractional_factor(&self) -> bool {
         self.codes.1 == 422 && text(&self.theirs["message"]).contains("must be positive: 0")
     }
