@@ -125,7 +125,7 @@ impl Mismatch<'_> {
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
         let is_inexact = |cause: &Value| {
-            let stored = self.ours.pointer(&format!("/{}", text(&cause["field"]).replace('.', "/")));
+            let stored = self.ours.pointer(&pointer_to(text(&cause["field"])));
             cause["reason"] == "FieldValueTypeInvalid"
                 && stored.is_some_and(|number| *number == 1_i64 << 53)
                 && self.has_sent("9007199254740992.0")
@@ -227,7 +227,7 @@ impl Mismatch<'_> {
 
     pub(super) fn counts_pruned_field(&self) -> bool {
         let counts_it = |cause: &Value| {
-            let unknown = format!("/{}/unknown", text(&cause["field"]).replace(['.', '['], "/").replace(']', ""));
+            let unknown = pointer_to(text(&cause["field"])) + "/unknown";
             cause["reason"] == "FieldValueTooMany"
                 && self.step.body.pointer(&unknown).is_some()
                 && self.ours.pointer(&unknown).is_none()
@@ -241,6 +241,21 @@ impl Mismatch<'_> {
         let is_unknown =
             |one: &Difference| one.ours.is_none() && ["/free", "/unknown"].iter().any(|name| one.at.ends_with(name));
         self.step.title == "apply" && is_custom(self.theirs) && is_removed && self.differences.iter().all(is_unknown)
+    }
+
+    pub(super) fn keeps_item_without_key(&self) -> bool {
+        let is_kept = |cause: &Value| {
+            let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
+            let item = pointer_to(item);
+            self.step.body.pointer(&item).is_none()
+                && self.ours.pointer(&item).is_some_and(|item| item["name"].is_null())
+        };
+        let lacks_key = ["].name: Required", "] in body must be of type object"];
+        self.codes == (200, 422)
+            && is_custom(self.ours)
+            && self.step.body.is_object()
+            && lacks_key.iter().any(|words| text(&self.theirs["message"]).contains(words))
+            && all_causes(self.theirs, is_kept)
     }
 
     pub(super) fn has_fractional_factor(&self) -> bool {
@@ -404,6 +419,11 @@ impl Mismatch<'_> {
         };
         self.codes.0 == 200 && content(self.ours) == content(self.before)
     }
+}
+
+/// The JSON pointer for the field of a cause.
+fn pointer_to(field: &str) -> String {
+    format!("/{}", field.replace(['.', '['], "/").replace(']', ""))
 }
 
 fn all_causes(status: &Value, is_such: impl Fn(&Value) -> bool) -> bool {

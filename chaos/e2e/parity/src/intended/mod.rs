@@ -58,6 +58,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.has_list_for_format() || m.has_fractional_factor(),
         "A schema's `format` never admits a list, and its fractional limits are not truncated for integers."),
     (|m| m.counts_pruned_field() || m.returns_pruned_field(), "An applied custom object is pruned before it is validated."),
+    (|m| m.keeps_item_without_key(),
+        "A custom object with a stored list item that lacks its key can still be updated in its other fields."),
     (|m| m.has_malformed_revision(), "Obsolete annotations of workloads are neither checked nor removed."),
     (|m| m.conflicts_before_admission(), "A write with an outdated or missing `resourceVersion` is refused before admission."),
     (|m| m.mutates_unfit_object(),
