@@ -25,7 +25,7 @@ use crate::{
         clock,
         history::{self, History, REVISION_LABEL},
         owned_pods::{owners_of, OwnedPods},
-        pods::{is_finished, node_name, phase},
+        pods::{node_name, phase},
         selector,
     },
     constants::{CONTROLLER_WORKERS, FAILED_POD_PAUSE_S, FAILED_POD_PAUSE_S_MAX},
@@ -135,8 +135,7 @@ impl Reconciler for DaemonSetController {
             Err(error) => return Err(error.into()),
             Ok(()) => {}
         }
-        let running = pods.iter().filter(|pod| !(pod.is_terminating() && is_finished(pod)));
-        let hashes: BTreeSet<&str> = running.filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
+        let hashes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
         let revisions = self.history.of(&*set);
         let live = revisions.iter().filter(|revision| hashes.contains(history::hash_of(revision)));
         let live: BTreeSet<String> = live.map(|revision| revision.name().to_owned()).collect();
