@@ -152,6 +152,12 @@ impl Mismatch<'_> {
             && pointers(&self.step.body).iter().filter_map(|at| self.step.body.pointer(at)).any(is_container)
     }
 
+    pub(super) fn shares_only_selectable_fields(&self) -> bool {
+        let misses_schema =
+            |status: &Value| text(&status["message"]).contains(r#"selectableFields: Invalid value: "": may only"#);
+        misses_schema(self.theirs) && !misses_schema(self.ours) && self.theirs["details"]["causes"][1].is_null()
+    }
+
     pub(super) fn has_empty_keyword(&self) -> bool {
         let versions = self.ours["spec"]["versions"].as_array().into_iter().flatten();
         let mut keywords = versions.filter_map(|version| version["schema"]["openAPIV3Schema"].as_object()).flatten();

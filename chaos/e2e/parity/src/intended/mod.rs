@@ -43,6 +43,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.follows_deletion_policy(), "Namespaces and CRDs follow the same propagation policies as other kinds."),
     (|m| m.deletes_definitions(), "Deleting a collection of CRDs works like deleting each of them."),
     (|m| m.has_rule_within_scalar(), "A CEL rule is refused if a schema above it has `x-kubernetes-int-or-string`."),
+    (|m| m.shares_only_selectable_fields(),
+        "The versions of a CRD may have equal schemas but different `selectableFields`, or the reverse."),
     (|m| m.has_empty_keyword(),
         "The root of a schema may have empty keywords, such as `definitions: {}`, also with the subresource `status`."),
     (|m| m.owns_empty_lifecycle(), LIFECYCLE),
