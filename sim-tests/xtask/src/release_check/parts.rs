@@ -16,10 +16,9 @@ const CHECKS: [(&str, &str); 24] = [
     ("differential", "differential"),
     ("parity-api", "parity LEVEL=api SEEDS_PARITY=@00000..@19999"),
     ("parity-api-focused", "parity LEVEL=api SEEDS_PARITY=@000000000000..@000000004999"),
-    // Each attempt to shrink such a program waits for its policies.
+    // These programs mostly wait, so shrinking one of them can take longer than running all of them.
     ("parity-admission", "parity LEVEL=admission FLAGS=--shrink=0 SEEDS_PARITY=@000..@999"),
-    ("parity-controllers", "parity LEVEL=controllers SEEDS_PARITY=@0000..@1999"),
-    // Shrinking one node program can take longer than running all of them.
+    ("parity-controllers", "parity LEVEL=controllers FLAGS=--shrink=0 SEEDS_PARITY=@0000..@1999"),
     ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),
     ("containerd-2", "containerd-2"),
     ("sim", "sim"),

@@ -15,7 +15,7 @@ use super::{
     recorded::Recorded,
     rest::rest,
     run::Run,
-    state::{State, CLAIMS, PAUSED, SUSPENDED},
+    state::{State, ADOPTED, CLAIMS, PAUSED, REGROWN, SUSPENDED},
 };
 use crate::{
     alike::Difference,
@@ -39,8 +39,11 @@ static JOB_REMOVAL: LazyLock<Regex> =
     LazyLock::new(|| pattern_of(r"^/(Job|Pod) [^/]*$|^/PodDisruptionBudget .*/status/|^/events/PodDisruptionBudget "));
 /// The places that change when a StatefulSet adopts a claim.
 static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
-    pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners$|^/events/StatefulSet Normal SuccessfulUpdate$")
+    pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners|^/events/StatefulSet Normal SuccessfulUpdate$")
 });
+/// The places that change when a DaemonSet replaces a pod.
+static REPLACEMENT: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r"^/Pod |^/(DaemonSet|PodDisruptionBudget) .*/status/|^/events/DaemonSet "));
 /// The places that change when a Deployment loses its last ReplicaSet.
 static LOST_HISTORY: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(
@@ -104,6 +107,10 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
     } else if is_recreated && theirs.has_waiting_set() && all(|one| one.theirs.is_none() && ADOPTION.is_match(&one.at))
     {
         Some(CLAIMS)
+    } else if theirs.has_condemned_claim() && all(|one| ADOPTION.is_match(&one.at)) {
+        Some(REGROWN)
+    } else if is_recreated && theirs.has_mistaken_pod() && all(|one| REPLACEMENT.is_match(&one.at)) {
+        Some(ADOPTED)
     } else if theirs.has_lost_history() && differences.iter().any(is_kept) && all(|one| LOST_HISTORY.is_match(&one.at))
     {
         Some(PAUSED)
@@ -163,10 +170,34 @@ mod tests {
     fn explained(kind: &'static str, workload: Option<&Value>, places: &[&str]) -> Option<&'static str> {
         let created = json!({"kind": kind, "spec": workload.map(|workload| &workload["spec"])});
         let program = Program { workload: created, steps: vec![Step::Recreate], ..generate::program(1) };
-        let objects = workload.iter().map(|object| (kind, Arc::new((*object).clone().into()))).collect();
+        let theirs = state(workload.map(|object| (kind, object.clone())).as_slice());
         let difference = |at: &&str| Difference { at: (*at).into(), ours: Some(true.into()), theirs: None };
         let differences: Vec<_> = places.iter().map(difference).collect();
-        explain(&program, &State::new(&mut Names::new("seed-1-0"), objects, None), &differences)
+        explain(&program, &theirs, &differences)
+    }
+
+    fn state(objects: &[(&'static str, Value)]) -> State {
+        let objects = objects.iter().map(|(kind, object)| (*kind, Arc::new(object.clone().into()))).collect();
+        State::new(&mut Names::new("seed-1-0"), objects, None)
+    }
+
+    #[test]
+    fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
+        let is_condemned = |replicas: u32| {
+            let claim = json!({"metadata": {"name": "data-w-1", "ownerReferences": [{"kind": "Pod"}]}});
+            state(&[("StatefulSet", json!({"spec": {"replicas": replicas}})), ("PersistentVolumeClaim", claim)])
+                .has_condemned_claim()
+        };
+        assert!(is_condemned(2) && !is_condemned(1));
+        let labeled = |generation, hash| json!({"metadata": {"labels": {"pod-template-generation": generation, "controller-revision-hash": hash}}});
+        let is_mistaken = |pod| {
+            let set = json!({"metadata": {"annotations": {"deprecated.daemonset.template.generation": "2"}}});
+            state(&[("DaemonSet", set), ("ControllerRevision", labeled("2", "new")), ("Pod", pod)]).has_mistaken_pod()
+        };
+        assert_eq!(
+            [labeled("2", "old"), labeled("1", "old"), labeled("2", "new")].map(is_mistaken),
+            [true, false, false]
+        );
     }
 
     #[test]

@@ -23,10 +23,14 @@ const RESUMED: &str = "A Job that is resumed while it is being deleted gets no `
 pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 pub(super) const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
 pub(super) const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
+pub(super) const ADOPTED: &str =
+    "A DaemonSet replaces adopted pods that have another template but the same `pod-template-generation`.";
+pub(super) const REGROWN: &str =
+    "A StatefulSet with `whenScaled: Delete` keeps a claim if it scales up before that claim is deleted.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 10] =
-    [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, RESUMED, SUSPENDED, CLAIMS, PAUSED];
+pub const INTENDED: [&str; 12] =
+    [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, RESUMED, SUSPENDED, CLAIMS, PAUSED, ADOPTED, REGROWN];
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -151,6 +155,32 @@ impl State {
     pub fn has_lost_history(&self) -> bool {
         let keeps_none = |one: &Value| one["spec"]["paused"] == true && one["spec"]["revisionHistoryLimit"] == 0;
         self.objects("Deployment").any(keeps_none) && self.objects("ReplicaSet").next().is_none()
+    }
+
+    /// The case of [`ADOPTED`]: a DaemonSet that is created again counts its templates from 1.
+    pub fn has_mistaken_pod(&self) -> bool {
+        let newest = self.objects("ControllerRevision").max_by_key(|one| one["revision"].as_i64());
+        self.objects("DaemonSet").zip(newest).any(|(set, newest)| {
+            let [generation, hash] = ["pod-template-generation", "controller-revision-hash"];
+            self.objects("Pod").any(|pod| {
+                meta::label(pod, generation) == meta::annotation(set, "deprecated.daemonset.template.generation")
+                    && meta::label(pod, hash) != meta::label(newest, hash)
+            })
+        })
+    }
+
+    /// The case of [`REGROWN`]: a claim is still to be deleted with a pod that the StatefulSet needs again.
+    pub fn has_condemned_claim(&self) -> bool {
+        let is_needed = |ordinal: i64| {
+            self.objects("StatefulSet").any(|set| {
+                let [start, count] = [&set["spec"]["ordinals"]["start"], &set["spec"]["replicas"]]
+                    .map(|number| number.as_i64().unwrap_or(0));
+                (start..start + count).contains(&ordinal)
+            })
+        };
+        let is_of_pod = |claim: &&Value| claim["metadata"]["ownerReferences"][0]["kind"] == "Pod";
+        let claims = self.objects("PersistentVolumeClaim").filter(is_of_pod);
+        claims.filter_map(|claim| meta::name(claim).rsplit_once('-')?.1.parse().ok()).any(is_needed)
     }
 
     /// The real objects of a kind.

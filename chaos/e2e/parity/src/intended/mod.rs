@@ -1,5 +1,6 @@
 //! The intended differences of the API, in the words of docs/reference/api.md. A test keeps the two the same.
 
+mod custom;
 mod mismatch;
 
 use keelstone_machinery::meta;

@@ -137,7 +137,8 @@ impl State {
         for side in ["limits", "requests"].into_iter().filter(|_| self.has_ended()) {
             for (name, amount) in ours.pod["status"]["resources"][side].as_object().into_iter().flatten() {
                 let own = &mut theirs.pod["status"]["resources"][side][name];
-                if own.is_null() {
+                // A kubelet may read the cgroup after its cleanup has reduced the CPU weight to the minimum.
+                if own.is_null() || (side, name.as_str()) == ("requests", "cpu") && *own == "2m" {
                     own.clone_from(amount);
                 }
             }
@@ -326,7 +327,9 @@ mod tests {
             ours.to_value() == theirs.completed_by(&ours).to_value()
         };
         let (all, some) = (json!({"cpu": "1", "memory": "1Mi"}), json!({"memory": "1Mi"}));
-        assert!(is_same("Failed", &all, &some));
+        let reduced = json!({"cpu": "2m", "memory": "1Mi"});
+        assert!(is_same("Failed", &all, &some) && is_same("Failed", &all, &reduced));
+        assert!(!is_same("Running", &all, &reduced) && !is_same("Failed", &reduced, &all));
         assert!(!is_same("Running", &all, &some) && !is_same("Failed", &some, &all));
         assert!(!is_same("Failed", &all, &json!({"memory": "2Mi"})));
     }

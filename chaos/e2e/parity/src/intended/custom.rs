@@ -1,0 +1,140 @@
+//! The tests for the intended differences of CRDs and custom objects.
+
+use keelstone_machinery::meta;
+use serde_json::Value;
+
+use super::mismatch::{all_causes, Mismatch, OWNERS};
+use crate::{
+    alike::{is_custom, value, Difference},
+    generate::pointers,
+    program::TWICE,
+    text,
+};
+
+impl Mismatch<'_> {
+    pub(super) fn deletes_definitions(&self) -> bool {
+        self.step.title == "delete all"
+            && self.ours["details"]["kind"] == "customresourcedefinitions"
+            && self.is_only_in(&["/body/details/kind"])
+    }
+
+    pub(super) fn has_rule_within_scalar(&self) -> bool {
+        let is_container = |schema: &Value| schema["x-kubernetes-int-or-string"] == true && schema["type"].is_string();
+        all_causes(self.ours, |cause| text(&cause["message"]).contains("failed to convert to declType"))
+            && pointers(&self.step.body).iter().filter_map(|at| self.step.body.pointer(at)).any(is_container)
+    }
+
+    pub(super) fn shares_only_selectable_fields(&self) -> bool {
+        let misses_schema =
+            |status: &Value| text(&status["message"]).contains(r#"selectableFields: Invalid value: "": may only"#);
+        misses_schema(self.theirs) && !misses_schema(self.ours) && self.theirs["details"]["causes"][1].is_null()
+    }
+
+    pub(super) fn has_empty_keyword(&self) -> bool {
+        let versions = self.ours["spec"]["versions"].as_array().into_iter().flatten();
+        let mut keywords = versions.filter_map(|version| version["schema"]["openAPIV3Schema"].as_object()).flatten();
+        all_causes(self.theirs, |cause| text(&cause["message"]).contains("allowed at the root of the schema"))
+            && keywords.any(|(name, given)| value(name, given).is_none())
+    }
+
+    pub(super) fn repeats_schema(&self) -> bool {
+        let repeats = |at: &String| at.contains(TWICE) && at.contains("/openAPIV3Schema");
+        let is_of_schema = |one: &Difference| {
+            one.at.contains("/openAPIV3Schema")
+                || ["/headers", "/body/details/causes"].iter().any(|at| one.at.starts_with(at))
+        };
+        // The merged schema may be valid where the other is not, and a strict request is refused only by us.
+        let is_verdict =
+            self.codes.0 != self.codes.1 && [self.codes.0, self.codes.1].iter().any(|code| [400, 422].contains(code));
+        pointers(&self.step.body).iter().any(repeats) && (is_verdict || self.differences.iter().all(is_of_schema))
+    }
+
+    pub(super) fn has_fractional_integer(&self) -> bool {
+        // Only the checks of `scale` name a field with a leading dot.
+        let is_whole_float = |cause: &Value| {
+            let (pointer, body) = (text(&cause["field"]).replace('.', "/"), &self.step.body);
+            pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
+        };
+        let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
+        let is_inexact = |cause: &Value| {
+            let stored = self.ours.pointer(&pointer_to(text(&cause["field"])));
+            cause["reason"] == "FieldValueTypeInvalid"
+                && stored.is_some_and(|number| *number == 1_i64 << 53)
+                && self.has_sent("9007199254740992.0")
+        };
+        self.codes.1 == 422
+            && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause) || is_inexact(cause))
+    }
+
+    pub(super) fn has_fractional_factor(&self) -> bool {
+        self.codes.1 == 422 && text(&self.theirs["message"]).contains("must be positive: 0")
+    }
+
+    pub(super) fn has_list_for_format(&self) -> bool {
+        let says_so = |status: &Value| text(&status["message"]).contains(r#"must be of type string: "array""#);
+        says_so(self.ours) && !says_so(self.theirs)
+    }
+
+    pub(super) fn counts_pruned_field(&self) -> bool {
+        let counts_it = |cause: &Value| {
+            let unknown = pointer_to(text(&cause["field"])) + "/unknown";
+            cause["reason"] == "FieldValueTooMany"
+                && self.step.body.pointer(&unknown).is_some()
+                && self.ours.pointer(&unknown).is_none()
+        };
+        self.step.title.starts_with("apply")
+            && self.theirs["details"]["causes"].as_array().is_some_and(|all| all.iter().any(counts_it))
+    }
+
+    pub(super) fn returns_pruned_field(&self) -> bool {
+        let is_removed = meta::deletion_timestamp(self.theirs).is_some() && meta::finalizers(self.theirs).is_empty();
+        let is_unknown =
+            |one: &Difference| one.ours.is_none() && ["/free", "/unknown"].iter().any(|name| one.at.ends_with(name));
+        self.step.title == "apply" && is_custom(self.theirs) && is_removed && self.differences.iter().all(is_unknown)
+    }
+
+    pub(super) fn keeps_item_without_key(&self) -> bool {
+        let is_kept = |cause: &Value| {
+            let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
+            let item = pointer_to(item);
+            self.step.body.pointer(&item).is_none()
+                && self.ours.pointer(&item).is_some_and(|item| item["name"].is_null())
+        };
+        let lacks_key = ["].name: Required", "] in body must be of type object"];
+        self.codes == (200, 422)
+            && is_custom(self.ours)
+            && self.step.body.is_object()
+            && lacks_key.iter().any(|words| text(&self.theirs["message"]).contains(words))
+            && all_causes(self.theirs, is_kept)
+    }
+
+    pub(super) fn scales_unowned_replicas(&self) -> bool {
+        self.internal_error().ends_with("invalid group/version: autoscaling/v1")
+            || self.codes.0 == 200 && self.internal_error().contains("the spec replicas field")
+    }
+
+    pub(super) fn converts_without_metadata(&self) -> bool {
+        self.internal_error().contains("returned invalid metadata")
+    }
+
+    pub(super) fn has_removed_version(&self) -> bool {
+        let Some((_, version)) = self.internal_error().split_once("to an invalid group/version: ") else {
+            return false;
+        };
+        meta::managed_fields(self.before).iter().any(|entry| entry["apiVersion"] == version)
+    }
+
+    pub(super) fn spares_unserved_version(&self) -> bool {
+        let mut versions = self.definition["spec"]["versions"].as_array().into_iter().flatten();
+        let Some(unserved) = versions.find(|version| version["served"] == false) else { return false };
+        let is_in_it = |entry: &Value| text(&entry["apiVersion"]).ends_with(text(&unserved["name"]));
+        self.writes_status()
+            && meta::managed_fields(self.before).iter().any(is_in_it)
+            && (self.codes.1 == 409 || self.is_only_in(&[OWNERS]))
+    }
+}
+
+/// The JSON pointer for the field of a cause.
+fn pointer_to(field: &str) -> String {
+    format!("/{}", field.replace(['.', '['], "/").replace(']', ""))
+}
