@@ -206,9 +206,10 @@ impl<'a> Writer<'a> {
         let empty = json!({});
         let (old, mut mine) = (old.unwrap_or(&empty), self.entry(false));
         let own = self.reach(compare_stored(self.schema, old, new));
-        let (mut entries, unread) = match is_edited || self.schema.is_custom() {
-            // The entries or the schema may have changed, so the written paths do not say which entries are concerned.
-            true => (managed::read_distinct(&listed), Vec::new()),
+        let (mut entries, unread) = match self.schema.is_custom() {
+            _ if is_edited => (managed::read_distinct(&listed), Vec::new()),
+            // Its schema may have changed, so the written paths do not say which entries are concerned.
+            true => (listed.iter().filter_map(Entry::from_value).collect(), Vec::new()),
             false => managed::read_concerned(listed, &mine, [&own.written, &own.removed]),
         };
         self.adapt(&mut entries);

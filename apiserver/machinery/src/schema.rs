@@ -346,7 +346,7 @@ impl Pruner {
                 *value = zero(shape)
             }
             Shape::Struct(id) => match value {
-                // For an apply, a struct without fields has no schema. Such is the subresource `status` of a CRD.
+                // For an apply, a struct without fields has no schema, such as a CRD's `subresources.status`.
                 Value::Object(_) if self.mode == Mode::Configuration && self.facts.get(*id).fields.is_empty() => {}
                 Value::Object(map) => self.fields(*id, map, at, false),
                 _ => self.mistyped(owner, shape, value, at),
