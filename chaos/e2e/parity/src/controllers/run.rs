@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use keelstone_client::{ClientResult, DeleteOptions, DynamicApi, Object, Patch, PatchOptions, Propagation};
-use keelstone_machinery::meta;
+use keelstone_client::{
+    ClientError, ClientResult, DeleteOptions, DynamicApi, Object, Patch, PatchOptions, Propagation,
+};
+use keelstone_machinery::{meta, status::ApiStatus};
 use serde_json::{json, Value};
 use tokio::time::{sleep, Instant};
 
@@ -22,6 +24,8 @@ use crate::{
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// A controller has seen a write after this time.
 const CACHE_DELAY: Duration = Duration::from_millis(500);
+/// After this many conflicts of one write, the run counts as timed out and is repeated.
+const CONFLICTS_MAX: usize = 10;
 /// Kubernetes' Job controller collects the changes of pods for a second, and ours acts on each.
 const JOB_BATCH_TIME: Duration = Duration::from_millis(1_500);
 
@@ -126,7 +130,7 @@ impl<'a> Run<'a> {
                     self.bind(pod).await?;
                 }
                 for pod in state.objects("Pod").filter(waits) {
-                    merge(&self.api("Pod"), meta::name(pod), kubelet::status(pod, Report::Ready, time)).await?;
+                    self.write_status(pod, Report::Ready, time).await?;
                 }
             }
             Step::Stop => {
@@ -186,7 +190,22 @@ impl<'a> Run<'a> {
     /// Binds the pod if it has no node, and writes its status.
     async fn report(&self, pod: &Value, report: Report, time: &str) -> ClientResult<()> {
         self.bind(pod).await?;
-        merge(&self.api("Pod"), meta::name(pod), kubelet::status(pod, report, time)).await
+        self.write_status(pod, report, time).await
+    }
+
+    /// A pod that was just bound to a tainted node gets a condition, which this write must not overwrite.
+    async fn write_status(&self, pod: &Value, report: Report, time: &str) -> ClientResult<()> {
+        let (api, name) = (self.api("Pod"), meta::name(pod));
+        for _ in 0..CONFLICTS_MAX {
+            let current = json!(api.get(name).await?);
+            let mut patch = kubelet::status(&current, report, time);
+            patch["metadata"]["resourceVersion"] = meta::resource_version(&current).into();
+            match merge(&api, name, patch).await {
+                Err(error) if error.is_conflict() => {}
+                outcome => return outcome,
+            }
+        }
+        Err(ClientError::Status(ApiStatus::timeout(&format!("the pod {name} keeps changing"), 1)))
     }
 
     async fn bind(&self, pod: &Value) -> ClientResult<()> {
