@@ -26,7 +26,7 @@ impl Call<'_> {
         if request["spec"]["expirationSeconds"].is_null() {
             request["spec"]["expirationSeconds"] = TokenIssuer::expiration_s(&request)?.into();
         }
-        let hook = Hook::new(self, false);
+        let hook = Hook::new(self, options::is_dry_run(&self.context.query));
         hook.mutate(Operation::Create, &mut request, None).await?;
         self.warn(warnings);
         self.check_identity(&request)?;
