@@ -50,11 +50,7 @@ fn common(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
     labels(object, &path.child("labels"), causes);
     annotations(object, &path.child("annotations"), causes);
     owners(object, old, &path.child("ownerReferences"), causes);
-    let found = managers(object, path);
-    // Earlier releases stored them unchecked, and most clients do not touch them.
-    if !found.is_empty() && managers(old, path).is_empty() {
-        causes.extend(found);
-    }
+    managers(object, old, path, causes);
     for finalizer in meta::finalizers(object) {
         let at = path.child("finalizers");
         causes.invalid_each(&at, finalizer, &qualified_name(finalizer));
@@ -66,29 +62,37 @@ fn common(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
     }
 }
 
-fn managers(object: &Value, path: &Path) -> Causes {
-    let mut causes = Causes::new();
-    for (index, entry) in meta::managed_fields(object).iter().enumerate() {
-        let text = |field: &str| entry[field].as_str().unwrap_or_default();
+fn managers(object: &Value, old: &Value, path: &Path, causes: &mut Causes) {
+    fn checked(entry: &Value) -> [&str; 4] {
+        ["manager", "operation", "subresource", "fieldsType"].map(|field| entry[field].as_str().unwrap_or_default())
+    }
+    // Earlier releases have stored entries unchecked, which must not block updates.
+    let stored = LazyCell::new(|| meta::managed_fields(old).iter().map(checked).collect::<BTreeSet<_>>());
+    for (index, entry) in meta::managed_fields(object).iter().map(checked).enumerate() {
+        let [manager, operation, subresource, fields_type] = entry;
         let at = |field: &str| path.child("managedFields").index(index).child(field);
-        match text("operation") {
+        let mut found = Causes::new();
+        match operation {
             "Apply" | "Update" => {}
-            "" => causes.required(&at("operation"), "must not be empty"),
-            other => causes.not_supported(&at("operation"), other, &["Apply", "Update"]),
+            "" => found.required(&at("operation"), "must not be empty"),
+            other => found.not_supported(&at("operation"), other, &["Apply", "Update"]),
         }
-        if !["", "FieldsV1"].contains(&text("fieldsType")) {
-            causes.invalid(&at("fieldsType"), text("fieldsType"), "must be `FieldsV1`");
+        if !["", "FieldsV1"].contains(&fields_type) {
+            found.invalid(&at("fieldsType"), fields_type, "must be `FieldsV1`");
         }
-        if text("manager").contains(char::is_control) {
-            causes.invalid(&at("manager"), text("manager"), "should only contain printable characters");
+        if manager.contains(char::is_control) {
+            found.invalid(&at("manager"), manager, "should only contain printable characters");
         }
-        for (field, bytes_max) in [("manager", FIELD_MANAGER_BYTES_MAX), ("subresource", SUBRESOURCE_BYTES_MAX)] {
-            if text(field).len() > bytes_max {
-                causes.too_long(&at(field), bytes_max);
-            }
+        if manager.len() > FIELD_MANAGER_BYTES_MAX {
+            found.too_long(&at("manager"), FIELD_MANAGER_BYTES_MAX);
+        }
+        if subresource.len() > SUBRESOURCE_BYTES_MAX {
+            found.too_long(&at("subresource"), SUBRESOURCE_BYTES_MAX);
+        }
+        if !found.is_empty() && !stored.contains(&entry) {
+            causes.extend(found);
         }
     }
-    causes
 }
 
 /// Errors of finalizers that have no domain and are none of the known ones. Custom resources may have such.
@@ -214,11 +218,11 @@ mod tests {
     #[test]
     fn a_manager_beyond_a_limit_is_refused_unless_it_is_stored() {
         for (field, bytes_max) in [("manager", FIELD_MANAGER_BYTES_MAX), ("subresource", SUBRESOURCE_BYTES_MAX)] {
-            let [longest, too_long] = [bytes_max, bytes_max + 1].map(|bytes| {
+            let [longest, too_long, other] = [bytes_max, bytes_max + 1, bytes_max + 2].map(|bytes| {
                 let entry = json!({"operation": "Update", field: "m".repeat(bytes)});
                 json!({"metadata": {"resourceVersion": "1", "managedFields": [entry]}})
             });
-            for (new, old, errors) in [(&too_long, &longest, 1), (&too_long, &too_long, 0)] {
+            for (new, old, errors) in [(&longest, &other, 0), (&too_long, &too_long, 0), (&too_long, &other, 1)] {
                 let mut causes = Causes::new();
                 object_meta_update(new, old, &mut causes);
                 assert_eq!(causes.len(), errors, "{field}");
