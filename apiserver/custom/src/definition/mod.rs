@@ -252,6 +252,27 @@ mod tests {
     }
 
     #[test]
+    fn shared_selectable_fields_must_be_in_each_version() {
+        let found = errors(|definition| {
+            let versions = definition["spec"]["versions"].as_array_mut().unwrap();
+            versions.push(json!({"name": "v2", "schema": {"openAPIV3Schema": {"type": "object"}}}));
+            versions.iter_mut().for_each(|version| version["selectableFields"] = json!([{"jsonPath": ".spec.size"}]));
+        });
+        assert!(matches!(&found[..], [one] if one.contains("is an invalid path")), "{found:?}");
+    }
+
+    #[test]
+    fn an_update_reports_the_error_of_a_rule_once() {
+        for rule in ["", "self.missing"] {
+            let (mut definition, mut causes) = (definition(), Causes::new());
+            definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["x-kubernetes-validations"] =
+                json!([{"rule": rule}]);
+            check_all(&definition, &mut causes);
+            assert_eq!(causes.list().iter().filter(|cause| cause.field.ends_with(".rule")).count(), 1, "{rule}");
+        }
+    }
+
+    #[test]
     fn a_small_definition_is_valid() {
         assert_eq!(errors(|_| {}), [""; 0]);
         let mut filled = definition();

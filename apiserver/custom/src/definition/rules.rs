@@ -72,7 +72,12 @@ pub fn check(schema: &Value, has_status: bool, depth: Depth, at: &Path, causes: 
     found.extend(structural);
     check_part(schema, Position { is_root: true, ..Position::default() }, at, &mut found);
     if found.is_empty() || depth == Depth::All {
-        Rules::validate(schema, at, &mut found);
+        let mut of_rules = Causes::new();
+        Rules::validate(schema, at, &mut of_rules);
+        // If the texts of rules have errors, those are all, and `check_part` has found them.
+        if of_rules.list().first().is_some_and(|first| !found.list().contains(first)) {
+            found.extend(of_rules);
+        }
     }
     if found.list().iter().any(|cause| cause.field.ends_with(".$schema")) {
         // Kubernetes reports it here.

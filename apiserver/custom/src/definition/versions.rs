@@ -143,12 +143,14 @@ fn check_column(column: &Value, at: &Path, causes: &mut Causes) {
 }
 
 fn check_selectable(spec: &Value, at: &Path, causes: &mut Causes) {
-    let first = items(spec, "versions").next();
     let schema_of = |index: usize| &spec["versions"][index]["schema"]["openAPIV3Schema"];
     let joint = parts(spec, "selectableFields", "selectableFields", at);
-    for (index, (at, fields)) in joint.into_iter().enumerate().filter(|_| first.is_some()) {
+    // Shared fields must fit the schema of each version.
+    let is_new = |index: usize| index < joint.len() || schema_of(index) != schema_of(0);
+    let versions = joint.iter().cycle().take(items(spec, "versions").count()).enumerate();
+    for (index, (at, fields)) in versions.filter(|(index, (_, fields))| fields.is_array() && is_new(*index)) {
         if !schema_of(index).is_object() && fields[0].is_object() {
-            causes.invalid(&at, "", "may only be set when there is a schema");
+            causes.invalid(at, "", "may only be set when there is a schema");
             continue;
         }
         let schema = Schema::read(schema_of(index));
@@ -182,7 +184,7 @@ fn check_selectable(spec: &Value, at: &Path, causes: &mut Causes) {
             }
         }
         if seen.len() > SELECTABLE_FIELDS_MAX {
-            causes.too_many(&at, seen.len(), SELECTABLE_FIELDS_MAX);
+            causes.too_many(at, seen.len(), SELECTABLE_FIELDS_MAX);
         }
     }
 }
