@@ -34,9 +34,11 @@ const LAST_EVENTS: &str = "The last events of a deleted workload race with the g
 static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/Job .*/status/(startTime|completionTime|conditions/(Complete|Failed))$|^/events/Job ")
 });
-/// The places that also change when a finished Job's time to live expires.
-static JOB_REMOVAL: LazyLock<Regex> =
-    LazyLock::new(|| pattern_of(r"^/(Job|Pod) [^/]*$|^/PodDisruptionBudget .*/status/|^/events/PodDisruptionBudget "));
+/// The objects that are removed when a finished Job's time to live expires.
+static EXPIRED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"^/(Job|Pod) [^/]*$"));
+/// The places that change when a budget loses pods.
+static BUDGET: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r"^/PodDisruptionBudget .*/status/|^/events/PodDisruptionBudget "));
 /// The places that change when a StatefulSet adopts a claim.
 static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners|^/events/StatefulSet Normal SuccessfulUpdate$")
@@ -101,15 +103,22 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
     let is_gone = theirs.objects(meta::kind(&program.workload)).next().is_none();
     let is_kept = |one: &Difference| one.at.starts_with("/ReplicaSet ") && one.theirs.is_none();
     let expires = program.workload["spec"]["ttlSecondsAfterFinished"] == 0;
-    let is_of_end = |one: &Difference| JOB_END.is_match(&one.at) || expires && JOB_REMOVAL.is_match(&one.at);
+    let is_of_expiry = |one: &Difference| one.ours.is_none() && EXPIRED.is_match(&one.at) || BUDGET.is_match(&one.at);
+    let is_of_end = |one: &Difference| JOB_END.is_match(&one.at) || expires && is_of_expiry(one);
+    let is_adoption =
+        |one: &Difference| one.theirs.is_none() && !one.at.contains("/owners/") && ADOPTION.is_match(&one.at);
+    let is_updated_count = |one: &Difference| one.at.ends_with("/updatedNumberScheduled");
     if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
         Some(SUSPENDED)
-    } else if is_recreated && theirs.has_waiting_set() && all(|one| one.theirs.is_none() && ADOPTION.is_match(&one.at))
-    {
+    } else if is_recreated && theirs.has_waiting_set() && all(is_adoption) {
         Some(CLAIMS)
     } else if theirs.has_condemned_claim() && all(|one| ADOPTION.is_match(&one.at)) {
         Some(REGROWN)
-    } else if is_recreated && theirs.has_mistaken_pod() && all(|one| REPLACEMENT.is_match(&one.at)) {
+    } else if is_recreated
+        && theirs.has_mistaken_pod()
+        && differences.iter().any(is_updated_count)
+        && all(|one| REPLACEMENT.is_match(&one.at))
+    {
         Some(ADOPTED)
     } else if theirs.has_lost_history() && differences.iter().any(is_kept) && all(|one| LOST_HISTORY.is_match(&one.at))
     {
@@ -166,12 +175,16 @@ mod tests {
     use super::*;
     use crate::controllers::state::Names;
 
-    /// Explains values that only we have at `places`, after a workload was created again.
+    /// Explains values that only we have at `places`, or lack if a place starts with `-`, after a workload was created
+    /// again.
     fn explained(kind: &'static str, workload: Option<&Value>, places: &[&str]) -> Option<&'static str> {
         let created = json!({"kind": kind, "spec": workload.map(|workload| &workload["spec"])});
         let program = Program { workload: created, steps: vec![Step::Recreate], ..generate::program(1) };
         let theirs = state(workload.map(|object| (kind, object.clone())).as_slice());
-        let difference = |at: &&str| Difference { at: (*at).into(), ours: Some(true.into()), theirs: None };
+        let difference = |at: &&str| match at.strip_prefix('-') {
+            Some(at) => Difference { at: at.into(), ours: None, theirs: Some(true.into()) },
+            None => Difference { at: (*at).into(), ours: Some(true.into()), theirs: None },
+        };
         let differences: Vec<_> = places.iter().map(difference).collect();
         explain(&program, &theirs, &differences)
     }
@@ -204,12 +217,13 @@ mod tests {
     fn an_intended_difference_needs_its_state_and_hides_no_other() {
         let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
         let expiring = json!({"spec": {"ttlSecondsAfterFinished": 0}, "status": stuck["status"]});
-        assert_eq!(explained("Job", Some(&stuck), &["/Job w"]), None);
+        assert_eq!(explained("Job", Some(&stuck), &["-/Job w"]), None);
+        assert_eq!(explained("Job", Some(&expiring), &["/Job w"]), None);
         let waiting = json!({"spec": {"podManagementPolicy": "OrderedReady", "replicas": 1}});
         let paused = json!({"spec": {"paused": true, "revisionHistoryLimit": 0}});
         for (kind, workload, place, sentence) in [
             ("Job", Some(&stuck), "/Job w/0/status/conditions/Failed", SUSPENDED),
-            ("Job", Some(&expiring), "/Job w", SUSPENDED),
+            ("Job", Some(&expiring), "-/Job w", SUSPENDED),
             ("StatefulSet", Some(&waiting), "/PersistentVolumeClaim data-w-0/0/metadata/owners", CLAIMS),
             ("Deployment", Some(&paused), "/ReplicaSet w-hash1", PAUSED),
             ("Job", None, "/events/Job Normal SuccessfulCreate", LAST_EVENTS),

@@ -27,14 +27,17 @@ impl Mismatch<'_> {
     pub(super) fn shares_only_selectable_fields(&self) -> bool {
         let misses_schema =
             |status: &Value| text(&status["message"]).contains(r#"selectableFields: Invalid value: "": may only"#);
-        misses_schema(self.theirs) && !misses_schema(self.ours) && self.theirs["details"]["causes"][1].is_null()
+        matches!(self.codes.0, 200 | 201 | 409 | 422)
+            && misses_schema(self.theirs)
+            && !misses_schema(self.ours)
+            && self.theirs["details"]["causes"][1].is_null()
     }
 
     pub(super) fn has_empty_keyword(&self) -> bool {
         let versions = self.ours["spec"]["versions"].as_array().into_iter().flatten();
         let mut keywords = versions.filter_map(|version| version["schema"]["openAPIV3Schema"].as_object()).flatten();
         all_causes(self.theirs, |cause| text(&cause["message"]).contains("allowed at the root of the schema"))
-            && keywords.any(|(name, given)| value(name, given).is_none())
+            && keywords.any(|(name, given)| (given.is_object() || given.is_array()) && value(name, given).is_none())
     }
 
     pub(super) fn repeats_schema(&self) -> bool {
@@ -76,11 +79,14 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn counts_pruned_field(&self) -> bool {
+        let mut pruned = pointers(&self.step.body);
+        pruned.retain(|at| at.ends_with("/unknown") && self.ours.pointer(at).is_none());
         let counts_it = |cause: &Value| {
-            let unknown = pointer_to(text(&cause["field"])) + "/unknown";
-            cause["reason"] == "FieldValueTooMany"
-                && self.step.body.pointer(&unknown).is_some()
-                && self.ours.pointer(&unknown).is_none()
+            let field = pointer_to(text(&cause["field"]));
+            pruned.iter().filter_map(|at| at.strip_prefix(&field)?.strip_prefix('/')).any(|rest| {
+                cause["reason"] == "FieldValueTooMany" && rest == "unknown"
+                    || text(&cause["message"]).ends_with("self == oldSelf")
+            })
         };
         self.step.title.starts_with("apply")
             && self.theirs["details"]["causes"].as_array().is_some_and(|all| all.iter().any(counts_it))

@@ -47,9 +47,10 @@ pub(crate) struct Mismatch<'a> {
 
 impl Mismatch<'_> {
     pub(super) fn spoils_metadata_by_status(&self) -> bool {
-        // Validating admission comes after the validation.
-        let is_valid =
-            self.codes.1 == 200 || OF_ADMISSION.iter().any(|words| text(&self.theirs["message"]).contains(words));
+        // Validating admission comes after the validation, but the mutating webhooks `a` and `b` come before it.
+        let says = |words: &str| text(&self.theirs["message"]).contains(words);
+        let is_valid = self.codes.1 == 200
+            || OF_ADMISSION.into_iter().any(says) && !["webhook \"a.", "webhook \"b."].into_iter().any(says);
         self.codes.0 == 422
             && is_valid
             && self.writes_status()
@@ -190,8 +191,9 @@ impl Mismatch<'_> {
     pub(super) fn admits_more_of_deletion(&self) -> bool {
         let is_repeated = meta::deletion_grace_period_s(self.before).is_some_and(|seconds| seconds > 0);
         let is_admitted = |one: &Difference| {
-            let ours = one.ours.as_ref().map(Value::to_string).unwrap_or_default();
-            OF_ADMISSION.iter().any(|words| ours.contains(words))
+            let [ours, theirs] =
+                [&one.ours, &one.theirs].map(|side| side.as_ref().map(Value::to_string).unwrap_or_default());
+            OF_ADMISSION.iter().any(|words| ours.contains(words) && !theirs.contains(words))
         };
         match self.step.title.as_str() {
             "delete" => is_repeated && self.codes.1 == 200 && self.differences.iter().any(is_admitted),

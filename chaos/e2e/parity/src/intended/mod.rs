@@ -2,6 +2,8 @@
 
 mod custom;
 mod mismatch;
+#[cfg(test)]
+mod tests;
 
 use keelstone_machinery::meta;
 

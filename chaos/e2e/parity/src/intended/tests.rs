@@ -1,0 +1,63 @@
+//! A rule must accept its intended difference, and not a fault that looks similar.
+
+use serde_json::{json, Value};
+
+use super::{explain, Mismatch};
+use crate::{alike::Difference, program::Step};
+
+/// Whether two responses to a request differ in an intended way. An object counts as a 200.
+fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
+    let code = |answer: &Value| answer["code"].as_u64().map_or(200, |code| u16::try_from(code).unwrap());
+    let mismatch = Mismatch {
+        step: &Step { title: title.into(), body: body.clone(), ..Step::default() },
+        codes: (code(ours), code(theirs)),
+        ours,
+        theirs,
+        before: &Value::Null,
+        definition: &Value::Null,
+        has_mutators: false,
+        differences: &[Difference { at: "/body".into(), ours: Some(ours.clone()), theirs: Some(theirs.clone()) }],
+    };
+    explain(&mismatch).is_some()
+}
+
+fn invalid(field: &str, message: &str) -> Value {
+    let cause = json!({"field": field, "reason": "FieldValueInvalid", "message": message});
+    json!({"code": 422, "message": format!("{field}: {message}"), "details": {"causes": [cause]}})
+}
+
+#[test]
+fn a_pruned_field_explains_only_an_immutable_field_above_it() {
+    let (body, pruned) = (json!({"spec": {"ab": [{"unknown": 1}]}}), json!({"spec": {"ab": [{}]}}));
+    let changed = |field| invalid(field, "failed rule: self == oldSelf");
+    assert!(is_intended("apply", &body, &pruned, &changed("spec.ab")));
+    assert!(!is_intended("apply", &body, &pruned, &changed("spec.a")));
+    assert!(!is_intended("apply", &body, &body, &changed("spec.ab")));
+    assert!(!is_intended("update", &body, &pruned, &changed("spec.ab")));
+    assert!(!is_intended("apply", &body, &pruned, &invalid("spec.ab", "failed rule: self.size() > 1")));
+}
+
+#[test]
+fn a_keyword_that_is_zero_is_not_empty() {
+    let is_empty = |schema: Value| {
+        let definition = json!({"spec": {"versions": [{"schema": {"openAPIV3Schema": schema}}]}});
+        is_intended("create", &definition, &definition, &invalid("spec", "allowed at the root of the schema"))
+    };
+    assert!(is_empty(json!({"definitions": {}})) && !is_empty(json!({"minProperties": 0})));
+}
+
+#[test]
+fn shared_selectable_fields_do_not_explain_an_internal_error() {
+    let theirs = invalid("spec.selectableFields", r#"Invalid value: "": may only be set"#);
+    assert!(is_intended("create", &Value::Null, &json!({}), &theirs));
+    assert!(!is_intended("create", &Value::Null, &json!({"code": 500}), &theirs));
+}
+
+#[test]
+fn an_invalid_finalizer_in_a_status_does_not_explain_a_skipped_mutating_webhook() {
+    let is_denied_later = |webhook: &str| {
+        let theirs = json!({"code": 403, "message": format!("admission webhook \"{webhook}.example.com\" denied")});
+        is_intended("update status", &Value::Null, &invalid("metadata.finalizers", "standard finalizer"), &theirs)
+    };
+    assert!(is_denied_later("c") && !is_denied_later("a"));
+}
