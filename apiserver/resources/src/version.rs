@@ -133,5 +133,14 @@ impl Convert for Both {
         if let Some(spec) = old.get("spec").filter(|_| is_same) {
             new["spec"] = spec.clone();
         }
+        // A status has no generation. It is unchanged if the conversions alone lead to it.
+        if new["status"] != old["status"] {
+            let mut converted = old.clone();
+            (self.from_stored)(&mut converted);
+            (self.to_stored)(&mut converted);
+            if new["status"] == converted["status"] {
+                new["status"] = old["status"].clone();
+            }
+        }
     }
 }
