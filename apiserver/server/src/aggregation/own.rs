@@ -53,9 +53,9 @@ pub async fn register(state: &State, caller: &ApiCaller) -> ApiResult<()> {
     let infos = stores.iter().map(|store| store.info()).chain(VIRTUAL.iter());
     let served: BTreeSet<(&str, &str)> = infos.map(|info| (info.group, info.version)).collect();
     let known = state.lister.list(GROUP, "apiservices", None);
-    let is_known = |name: &str| known.iter().any(|service| meta::name(service) == name);
+    let names: BTreeSet<&str> = known.iter().map(|service| meta::name(service)).collect();
     for wanted in served.iter().filter_map(|(group, version)| service(group, version)) {
-        if !is_known(meta::name(&wanted)) {
+        if !names.contains(meta::name(&wanted)) {
             match caller.create(SERVICES, &wanted).await {
                 Err(error) if !error.is_already_exists() => return Err(error),
                 _ => {}
