@@ -213,10 +213,8 @@ impl<'a> Writer<'a> {
             false => managed::read_concerned(listed, &mine, [&own.written, &own.removed]),
         };
         self.adapt(&mut entries);
-        // Kubernetes cannot compare other versions of an object that has duplicate list items.
-        let has_unique_keys = || [old, &*new].into_iter().all(|object| keys::check(self.schema, object).is_ok());
         let changes = self.in_all_versions(own, old, new, &entries).await.ok();
-        let Some(changes) = changes.filter(|changes| changes.is_in_one_version() || has_unique_keys()) else {
+        let Some(changes) = changes.filter(|changes| !changes.has_duplicates) else {
             // The write must not fail for this.
             return meta::set(new, "managedFields", if stored.is_empty() { Value::Null } else { stored.into() });
         };

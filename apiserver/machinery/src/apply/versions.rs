@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::compare::{compare_stored, Comparison};
-use super::{managed::Entry, typed, Writer};
+use super::{keys, managed::Entry, typed, Writer};
 use crate::{meta, schema::Schema, status::ApiResult, zeros};
 
 /// The versions of a kind.
@@ -24,15 +24,13 @@ pub trait Versions: Send + Sync {
 pub struct Changes {
     pub own: Comparison,
     others: BTreeMap<String, Comparison>,
+    /// Whether a list has duplicate items in one of the other versions, which Kubernetes cannot compare.
+    pub has_duplicates: bool,
 }
 
 impl Changes {
     pub fn of(&self, entry: &Entry) -> &Comparison {
         self.others.get(&entry.api_version).unwrap_or(&self.own)
-    }
-
-    pub fn is_in_one_version(&self) -> bool {
-        self.others.is_empty()
     }
 }
 
@@ -69,17 +67,18 @@ impl Writer<'_> {
         new: &Value,
         entries: &[Entry],
     ) -> ApiResult<Changes> {
-        let mut others = BTreeMap::new();
+        let (mut others, mut has_duplicates) = (BTreeMap::new(), false);
         for entry in entries.iter().filter(|_| old != new) {
             let schema = self.schema_in(&entry.api_version);
             if schema.gvk() != self.schema.gvk() && !others.contains_key(&entry.api_version) {
                 let (old, new) = (self.convert(old.clone(), &schema).await?, self.convert(new.clone(), &schema).await?);
+                has_duplicates |= [&old, &new].into_iter().any(|object| keys::check(&schema, object).is_err());
                 let all = compare_stored(&schema, &old, &new);
                 // Kubernetes exempts the status of a custom object only in the request's version.
                 let reaches_all = schema.is_custom() && self.subresource.is_empty();
                 others.insert(entry.api_version.clone(), if reaches_all { all } else { self.reach(all) });
             }
         }
-        Ok(Changes { own, others })
+        Ok(Changes { own, others, has_duplicates })
     }
 }

@@ -1,6 +1,6 @@
 //! HorizontalPodAutoscaler as autoscaling/v1 has it: one number for the CPU. All else is kept in annotations, as JSON.
 
-use keelstone_machinery::{gvk::GroupVersionKind, schema, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{gvk::GroupVersionKind, schema, zeros, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Resource;
 use serde_json::{json, Map, Value};
 
@@ -254,18 +254,17 @@ fn annotation(object: &mut Value, name: &str, value: Option<String>) {
 }
 
 fn from_stored(object: &mut Value) {
-    let wanted = items(object, "spec.metrics").to_vec();
-    let current = items(object, "status.currentMetrics").to_vec();
+    // Clients compare the annotations as texts, so these have no empty values that Go omits.
+    let parts = json!({"spec": object["spec"], "status": object["status"]});
+    let parts = zeros::as_go(&HORIZONTAL_POD_AUTOSCALERS.schema(), parts);
+    let (wanted, current) = (items(&parts, "spec.metrics"), items(&parts, "status.currentMetrics"));
     let first = wanted.iter().map(|metric| cpu_percent(metric, "target")).find(|percent| !percent.is_null());
     let last = current.iter().map(|metric| cpu_percent(metric, "current")).rfind(|percent| !percent.is_null());
     let others = wanted.iter().filter(|metric| cpu_percent(metric, "target").is_null());
     let others: Vec<Value> = others.map(|metric| metric_from_stored(metric, "target")).collect();
     let measured: Vec<Value> = current.iter().map(|metric| metric_from_stored(metric, "current")).collect();
     let behavior = Some(at(object, "spec.behavior").clone()).filter(Value::is_object);
-    let mut conditions = items(object, "status.conditions").to_vec();
-    for (field, zero) in [("type", json!("")), ("status", json!("")), ("lastTransitionTime", Value::Null)] {
-        conditions.iter_mut().for_each(|condition| default_if_absent(condition, field, zero.clone()));
-    }
+    let conditions = items(&parts, "status.conditions");
     let texts = [
         ("metrics", (!others.is_empty()).then(|| json!(others))),
         ("current-metrics", (!measured.is_empty()).then(|| json!(measured))),
