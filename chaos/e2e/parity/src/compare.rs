@@ -122,6 +122,7 @@ impl Level for Pair<'_> {
             let before = objects.iter().find(|(key, _)| is_meant(key)).map_or(&Value::Null, |(_, object)| object);
             let mismatch = Mismatch {
                 step,
+                earlier: &program.steps[..codes.len() - 1],
                 codes: (ours.code, theirs.code),
                 ours: ours.body.first().unwrap_or(&Value::Null),
                 theirs: &worded,

@@ -40,7 +40,7 @@ const THEIR_CONTROLLER_FLAGS: [&str; 5] = [
     "--feature-gates=ControllerManagerReleaseLeaderElectionLockOnExit=true",
 ];
 /// Programs leave objects behind, so the servers start again after this many.
-const API_PROGRAMS_PER_START_MAX: usize = 2_000;
+const API_PROGRAMS_PER_START_MAX: usize = 1_000;
 const CONTROLLER_PROGRAMS_PER_START_MAX: usize = 250;
 const API_JOBS: u8 = 8;
 /// The programs of admission and of the controllers mostly wait.

@@ -119,6 +119,14 @@ impl Mismatch<'_> {
             || self.codes.0 == 200 && self.internal_error().contains("the spec replicas field")
     }
 
+    pub(super) fn converts_mistyped_kind(&self) -> bool {
+        let says = |words| self.internal_error().contains(words);
+        self.step.title == "apply status"
+            && self.codes.0 == 200
+            && (says(".kind: Invalid value") || says(".apiVersion: Invalid value"))
+            && says("must be a string")
+    }
+
     pub(super) fn converts_without_metadata(&self) -> bool {
         self.internal_error().contains("returned invalid metadata")
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::meta;
-use serde_json::Value;
+use serde_json::{json, Value};
 
 use super::ADDED_HOSTS;
 use crate::{
@@ -31,6 +31,7 @@ const OF_ADMISSION: [&str; 3] = ["webhook ", "ValidatingAdmissionPolicy '", "res
 
 pub(crate) struct Mismatch<'a> {
     pub step: &'a Step,
+    pub earlier: &'a [Step],
     /// Our status code, and kube-apiserver's.
     pub codes: (u16, u16),
     /// The first document of each response, with its messages.
@@ -161,7 +162,7 @@ impl Mismatch<'_> {
             }
             (201, 403) => {
                 text(&self.theirs["message"]).contains("Overhead set without")
-                    && self.step.body["spec"]["overhead"] == serde_json::json!({})
+                    && self.step.body["spec"]["overhead"] == json!({})
             }
             (200, 422) => self.is_unchanged() && all_causes(self.theirs, |one| one["reason"] == "FieldValueForbidden"),
             _ => false,
@@ -237,10 +238,25 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn loses_metrics(&self) -> bool {
+        let (spec, metrics) = (&self.before["spec"], &self.before["spec"]["metrics"]);
+        let percent = &metrics[0]["resource"]["target"]["averageUtilization"];
+        let cpu = json!({"name": "cpu", "target": {"type": "Utilization", "averageUtilization": percent}});
         self.theirs["apiVersion"] == "autoscaling/v1"
-            && !self.before["spec"]["metrics"][1].is_null()
+            && metrics.is_array()
+            && *metrics != json!([{"type": "Resource", "resource": cpu}])
+            && ["minReplicas", "maxReplicas"].iter().all(|key| spec[key] == self.theirs["spec"][key])
             && meta::generation(self.ours) == meta::generation(self.before)
             && self.is_only_in(&[GENERATION])
+    }
+
+    /// This shows only in `autoscaling/v2`, so after the write.
+    pub(super) fn has_lost_current_metrics(&self) -> bool {
+        let is_lost = |one: &Difference| {
+            one.at.contains("/status/currentMetrics/")
+                && one.theirs.as_ref().is_none_or(|amount| amount.to_string().contains(r#""0""#))
+        };
+        self.earlier.iter().any(|step| step.line.contains("/autoscaling/v1/") && step.title.ends_with(" status"))
+            && self.differences.iter().all(is_lost)
     }
 
     pub(super) fn takes_unchanged_field(&self) -> bool {

@@ -10,6 +10,7 @@ fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool 
     let code = |answer: &Value| answer["code"].as_u64().map_or(200, |code| u16::try_from(code).unwrap());
     let mismatch = Mismatch {
         step: &Step { title: title.into(), body: body.clone(), ..Step::default() },
+        earlier: &[],
         codes: (code(ours), code(theirs)),
         ours,
         theirs,
