@@ -69,6 +69,11 @@ pub(super) fn plan_after(failures: &mut Failures, job: &Job, all: &[Arc<Pod>], n
         }
     }
     write_counts(&mut plan.status, job, &counts);
+    // As in Kubernetes, a Job that is resumed too late to run gets its start time with its next status.
+    let lacks_start = plan.status.start_time.is_none() && !finish::is_suspended(job);
+    if lacks_start && job.status.as_ref().is_none_or(|old| status_differs(old, &plan.status)) {
+        plan.status.start_time = Some(Time(now));
+    }
     plan.release = counts.release;
     plan.delete.truncate(REPLICA_BURST_MAX);
     if goes_on {

@@ -149,9 +149,16 @@ impl<'a> Run<'a> {
                 let Some(pod) = picked(pods, *pick) else { return Ok(()) };
                 self.befall(pod, *event, time).await?;
                 if matches!(event, PodEvent::Relabeled) {
-                    self.poke_budgets(state).await?;
+                    // Kubernetes does not look at a budget again when a pod leaves it.
+                    self.poke(state, "PodDisruptionBudget").await?;
                 }
             }
+        }
+        // Nor does it look at a StatefulSet when an orphan frees a pod's name.
+        if state.objects("Pod").any(|pod| is_terminating(pod) && meta::owner_references(pod).is_empty())
+            && matches!(step, Step::Stop | Step::Pod { .. })
+        {
+            self.poke(state, "StatefulSet").await?;
         }
         Ok(())
     }
@@ -175,13 +182,13 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Kubernetes does not look at a budget again when a pod leaves it.
-    async fn poke_budgets(&self, state: &State) -> ClientResult<()> {
-        for budget in state.objects("PodDisruptionBudget") {
+    /// Makes a controller look at its objects again.
+    async fn poke(&self, state: &State, kind: &str) -> ClientResult<()> {
+        for object in state.objects(kind).filter(|object| !is_terminating(object)) {
             sleep(CACHE_DELAY).await;
             for value in [json!("true"), Value::Null] {
                 let patch = json!({"metadata": {"labels": {"poked": value}}});
-                merge(&self.api("PodDisruptionBudget"), meta::name(budget), patch).await?;
+                merge(&self.api(kind), meta::name(object), patch).await?;
             }
         }
         Ok(())

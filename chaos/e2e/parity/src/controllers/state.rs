@@ -19,7 +19,7 @@ const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediatel
 const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
-const RESUMED: &str = "A Job that is resumed while it is being deleted gets no `startTime`.";
+const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
 pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 pub(super) const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
 pub(super) const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
@@ -30,7 +30,7 @@ pub(super) const REGROWN: &str =
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
 pub const INTENDED: [&str; 12] =
-    [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, RESUMED, SUSPENDED, CLAIMS, PAUSED, ADOPTED, REGROWN];
+    [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, ORPHANS, SUSPENDED, CLAIMS, PAUSED, ADOPTED, REGROWN];
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -261,9 +261,6 @@ fn shown(kind: &str, object: &Value) -> Value {
         }
         // It depends on whether the garbage collector has deleted that revision before the controller's last pass.
         "StatefulSet" if meta::deletion_timestamp(object).is_some() => status["currentRevision"] = Value::Null,
-        "Job" if meta::deletion_timestamp(object).is_some() && is_resumed_unseen(object) => {
-            status["startTime"] = Value::Null;
-        }
         "CronJob" => {
             let active = status["active"].as_array().into_iter().flatten().map(|job| job["name"].to_string());
             status["active"] = active.collect::<BTreeSet<_>>().iter().map(|name| name.trim_matches('"')).collect();
@@ -281,13 +278,6 @@ fn shown(kind: &str, object: &Value) -> Value {
     }
     shown["status"] = status;
     without_zeros(shown).unwrap_or_default()
-}
-
-/// The case of [`RESUMED`]: the Job's controller has not acted on its spec.
-fn is_resumed_unseen(job: &Value) -> bool {
-    let is_suspended = |condition: &Value| condition["type"] == "Suspended" && condition["status"] == "True";
-    job["spec"]["suspend"] != true
-        && job["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_suspended))
 }
 
 /// A condition's type, and what it says.
