@@ -147,13 +147,8 @@ fn predicate(resource: &dyn Resource, namespace: &str, params: &ListParams) -> A
         return Ok(Predicate::everything());
     }
     let name = fields.required("metadata.name").map(str::to_owned);
+    let predicate = Predicate::selecting(labels, fields);
     // A name within a known namespace is one key, which the storage looks up.
-    let is_one_key = name.is_some() && (!namespace.is_empty() || !resource.info().namespaced);
-    let predicate = if is_one_key && labels.is_everything() && fields.requirements.len() == 1 {
-        Predicate::everything()
-    } else {
-        Predicate::selecting(labels, fields)
-    };
     Ok(match name {
         Some(name) if !resource.info().namespaced => predicate.only_key(name),
         Some(name) if !namespace.is_empty() => predicate.only_key(format!("{namespace}/{name}")),

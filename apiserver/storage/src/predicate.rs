@@ -88,7 +88,8 @@ impl Predicate {
     }
 
     pub fn matches(&self, object: &StoredObject) -> bool {
-        self.labels.matches_by(|key| object.selectable().label(key))
+        self.key().is_none_or(|key| key == object.key())
+            && self.labels.matches_by(|key| object.selectable().label(key))
             && self.fields.requirements.iter().all(|required| required.accepts(object.field(&required.field)))
             && self.matches.as_ref().is_none_or(|f| f(&object.tree()))
     }
