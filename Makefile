@@ -657,7 +657,7 @@ SEEDS_PARITY ?= 1..500
 LEVEL ?= api
 
 ## Compare Keelstone with Kubernetes on generated programs (root, Go)
-## Options: LEVEL=api (or admission, controllers, node) SEEDS_PARITY=1..500
+## Options: LEVEL=api (or admission, requests, controllers, node) SEEDS_PARITY=1..500
 ## PROGRAM=path FLAGS='--shrink 10' COVER=1
 parity: deps
 	@$(call programs,keelstone keelstone-parity)

@@ -8,6 +8,8 @@ use serde_json::{Map, Value};
 
 use crate::{intended::ADDED_HOSTS, plain::pattern_of, script::Answer};
 
+/// In a message, the value of a generated expression follows this.
+const VALUE_MARK: char = '«';
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
 static SHOWN: LazyLock<Regex> =
@@ -86,7 +88,12 @@ fn drop_wording(status: &mut Value) {
     let drop_message = |value: &mut Value| drop(value.as_object_mut().map(|map| map.remove("message")));
     drop_message(status);
     if let Some(Value::Array(causes)) = status.pointer_mut("/details/causes") {
-        causes.iter_mut().for_each(drop_message);
+        for cause in causes.iter_mut() {
+            if let Some((_, value)) = crate::text(&cause["message"]).split_once(VALUE_MARK) {
+                cause["value"] = format!("{value}»").into();
+            }
+            drop_message(cause);
+        }
         // The cause of a policy's refusal has nothing else.
         causes
             .iter_mut()

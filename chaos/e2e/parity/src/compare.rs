@@ -38,10 +38,9 @@ impl<'a> Pair<'a> {
         Self { ours, theirs, webhook, generate: generate::program, runs: AtomicU64::new(0) }
     }
 
-    /// Its programs run under admission webhooks and policies.
     #[must_use]
-    pub fn with_admission(self) -> Self {
-        Self { generate: generate::admission::program, ..self }
+    pub fn with_generator(self, generate: fn(u64) -> Program) -> Self {
+        Self { generate, ..self }
     }
 }
 

@@ -42,9 +42,8 @@ const THEIR_CONTROLLER_FLAGS: [&str; 5] = [
 /// Programs leave objects behind, so the servers start again after this many.
 const API_PROGRAMS_PER_START_MAX: usize = 1_000;
 const CONTROLLER_PROGRAMS_PER_START_MAX: usize = 250;
-const API_JOBS: u8 = 8;
-/// The programs of admission and of the controllers mostly wait.
-const WAITING_JOBS: u8 = 16;
+/// Programs mostly wait.
+const JOBS: u8 = 16;
 /// The pods of this many programs fit on a node with two CPUs.
 const NODE_JOBS: u8 = 6;
 
@@ -70,10 +69,10 @@ struct Arguments {
     /// The number of differences to shrink; the others are written as they were found
     #[arg(long, default_value_t = 10)]
     shrink: usize,
-    /// The number of programs that run concurrently [default: 8 for `api`, 16 for `admission` and `controllers`, 6 for `node`]
+    /// The number of programs that run concurrently [default: 16, or 6 for `node`]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
-    /// For `api`: run only the seeds whose programs write one of these kinds. The custom kinds are `Thing` and `ChangingThing`
+    /// Run only the programs of these kinds, or for `requests` of these topics. The custom kinds are `Thing` and `ChangingThing`
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
     /// For `controllers` and `node`: overlook the differences whose places match, to see those behind them
@@ -88,6 +87,7 @@ struct Arguments {
 enum Level {
     Api,
     Admission,
+    Requests,
     Controllers,
     Node,
 }
@@ -98,7 +98,12 @@ impl Arguments {
     }
 
     fn batches(&self, programs_max: usize) -> impl Iterator<Item = impl Iterator<Item = u64>> + '_ {
-        let is_asked = |seed: &u64| self.kinds.is_empty() || self.kinds.contains(&generate::kind_of(*seed));
+        let kind_of = match self.level {
+            Level::Requests => generate::requests::topic_of,
+            Level::Controllers => keelstone_parity::controllers::kind_of,
+            _ => generate::kind_of,
+        };
+        let is_asked = move |seed: &u64| self.kinds.is_empty() || self.kinds.contains(&kind_of(*seed));
         let mut seeds = self.seeds.clone().filter(is_asked);
         let batches = iter::repeat_with(move || seeds.by_ref().take(programs_max).collect::<Vec<_>>());
         batches.take_while(|batch| !batch.is_empty()).map(Vec::into_iter)
@@ -108,10 +113,12 @@ impl Arguments {
 fn main() -> ExitCode {
     let arguments = &Arguments::parse();
     let outcome = match arguments.level {
-        Level::Admission | Level::Controllers | Level::Node if !arguments.kinds.is_empty() => {
-            Err(Failure::impossible("--kinds selects only programs of the level `api`: remove it"))
+        Level::Admission | Level::Node if !arguments.kinds.is_empty() => {
+            Err(Failure::impossible("--kinds does not work for the levels `admission` and `node`: remove it"))
         }
-        Level::Api | Level::Admission => isolation::leave_network().and_then(|()| block_on(compare_apis(arguments))),
+        Level::Api | Level::Admission | Level::Requests => {
+            isolation::leave_network().and_then(|()| block_on(compare_apis(arguments)))
+        }
         Level::Controllers => isolation::leave_network().and_then(|()| block_on(compare_controllers(arguments))),
         Level::Node => isolation::enter().and_then(|work| block_on(compare_nodes(arguments, work.path()))),
     };
@@ -129,21 +136,24 @@ fn block_on(comparison: impl Future<Output = Outcome<()>>) -> Outcome<()> {
 }
 
 async fn compare_apis(arguments: &Arguments) -> Outcome<()> {
-    let has_admission = matches!(arguments.level, Level::Admission);
-    let (mut search, env) = (arguments.search(if has_admission { WAITING_JOBS } else { API_JOBS }), Env::os());
+    let generator = match arguments.level {
+        Level::Admission => generate::admission::program,
+        Level::Requests => generate::requests::program,
+        _ => generate::program,
+    };
+    let (mut search, env) = (arguments.search(JOBS), Env::os());
     let webhook = Webhook::start(&env).await?;
     for seeds in arguments.batches(API_PROGRAMS_PER_START_MAX) {
         let (ours, theirs) = start_servers(arguments).await?;
         let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
         let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
-        let pair = Pair::new(&ours, &theirs, &webhook);
-        search.check(&if has_admission { pair.with_admission() } else { pair }, seeds).await?;
+        search.check(&Pair::new(&ours, &theirs, &webhook).with_generator(generator), seeds).await?;
     }
     conclude(&search, arguments)
 }
 
 async fn compare_controllers(arguments: &Arguments) -> Outcome<()> {
-    let (mut search, env) = (arguments.search(WAITING_JOBS), Env::os());
+    let (mut search, env) = (arguments.search(JOBS), Env::os());
     let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
     for seeds in arguments.batches(CONTROLLER_PROGRAMS_PER_START_MAX) {
         let (mut ours, mut theirs) = start_servers(arguments).await?;

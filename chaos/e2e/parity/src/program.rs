@@ -26,7 +26,7 @@ pub(crate) struct Step {
     /// The method and the URL.
     pub line: String,
     pub headers: Vec<String>,
-    /// Null is no body.
+    /// Null is no body, and a string is sent without quotes.
     pub body: Value,
     /// Requests that succeed when this one has taken effect. Their responses are not compared.
     pub awaited: Vec<Step>,
@@ -56,7 +56,7 @@ impl Program {
             let _ = writeln!(text, "=== {}\n{}", step.title, step.line);
             step.headers.iter().for_each(|header| text.extend([header, "\n"]));
             if !step.body.is_null() {
-                let _ = writeln!(text, "\n{}", step.body);
+                let _ = writeln!(text, "\n{}", step.body.as_str().map_or_else(|| step.body.to_string(), String::from));
             }
         }
         Script::parse(&text.replace(NAMESPACE, namespace).replace(TWICE, ""))

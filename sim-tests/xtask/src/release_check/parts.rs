@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::released::names::make_targets;
 
 /// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 24] = [
+const CHECKS: [(&str, &str); 25] = [
     ("test", "test"),
     ("audit", "audit"),
     ("conformance", "conformance"),
@@ -18,6 +18,7 @@ const CHECKS: [(&str, &str); 24] = [
     ("parity-api-focused", "parity LEVEL=api SEEDS_PARITY=@000000000000..@000000004999"),
     // These programs mostly wait, so shrinking one of them can take longer than running all of them.
     ("parity-admission", "parity LEVEL=admission FLAGS=--shrink=0 SEEDS_PARITY=@000..@999"),
+    ("parity-requests", "parity LEVEL=requests FLAGS=--shrink=0 SEEDS_PARITY=@0000..@1999"),
     ("parity-controllers", "parity LEVEL=controllers FLAGS=--shrink=0 SEEDS_PARITY=@0000..@1999"),
     ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),
     ("containerd-2", "containerd-2"),

@@ -6,21 +6,28 @@ use keelstone_client::{Client, DynamicApi, DynamicObject, Informer, InformerOpti
 use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
 
 /// The kinds that make up a program's state, with their API versions.
-const KINDS: [(&str, &str); 13] = [
+const KINDS: [(&str, &str); 18] = [
     ("ControllerRevision", "apps/v1"),
     ("CronJob", "batch/v1"),
     ("DaemonSet", "apps/v1"),
     ("Deployment", "apps/v1"),
+    ("EndpointSlice", "discovery.k8s.io/v1"),
+    ("Endpoints", "v1"),
     ("Event", "v1"),
     ("Job", "batch/v1"),
     ("Node", "v1"),
+    ("PersistentVolume", "v1"),
     ("PersistentVolumeClaim", "v1"),
     ("Pod", "v1"),
     ("PodDisruptionBudget", "policy/v1"),
     ("ReplicaSet", "apps/v1"),
     ("ReplicationController", "v1"),
+    ("ResourceQuota", "v1"),
+    ("Secret", "v1"),
     ("StatefulSet", "apps/v1"),
 ];
+/// The names of a program's PersistentVolumes are its namespace and one of these.
+const VOLUMES: [&str; 3] = ["a", "b", "c"];
 
 /// An object and its kind, which the items of a list lack.
 pub(super) type Cached = (&'static str, Arc<DynamicObject>);
@@ -45,12 +52,16 @@ impl Cluster {
     /// The API of one of [`KINDS`], or of any kind of the core group.
     pub(super) fn api(&self, kind: &str, namespace: &str) -> DynamicApi {
         let api_version = KINDS.iter().find(|(known, _)| *known == kind).map_or("v1", |(_, api_version)| api_version);
-        self.api_of(api_version, kind).within(namespace)
+        self.api_of(api_version, kind).within(if kind == "PersistentVolume" { "" } else { namespace })
     }
 
     pub(super) fn api_of(&self, api_version: &str, kind: &str) -> DynamicApi {
         let (group, version) = parse_api_version(api_version);
-        self.client.dynamic(&GroupVersionResource::new(group, version, &format!("{}s", kind.to_lowercase())))
+        self.client.dynamic(&GroupVersionResource::new(
+            group,
+            version,
+            &format!("{}s", kind.trim_end_matches('s').to_lowercase()),
+        ))
     }
 
     /// The objects of the namespace, and these nodes.
@@ -59,6 +70,9 @@ impl Cluster {
             let (kind, store) = (*kind, informer.store());
             let objects = match kind {
                 "Node" => nodes.iter().filter_map(|name| store.get(name)).collect(),
+                "PersistentVolume" => {
+                    VOLUMES.iter().filter_map(|end| store.get(&format!("{namespace}-{end}"))).collect()
+                }
                 _ => store.list_in(namespace),
             };
             objects.into_iter().map(move |object| (kind, object))

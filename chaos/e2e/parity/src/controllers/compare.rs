@@ -11,11 +11,11 @@ use regex::Regex;
 use super::{
     cluster::Cluster,
     generate,
-    program::{Program, Step},
+    program::{Dependents, Program, Step},
     recorded::Recorded,
     rest::rest,
     run::Run,
-    state::{State, ADOPTED, CLAIMS, PAUSED, REGROWN, SUSPENDED},
+    state::{State, ADOPTED, CLAIMS, LATE, PAUSED, REGROWN, RESUMED, SUSPENDED},
 };
 use crate::{
     alike::Difference,
@@ -123,9 +123,24 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
     } else if theirs.has_lost_history() && differences.iter().any(is_kept) && all(|one| LOST_HISTORY.is_match(&one.at))
     {
         Some(PAUSED)
+    } else if theirs.has_unreported_rollout() && all(|one| one.ours == Some("True, under way".into())) {
+        Some(RESUMED)
+    } else if has_missed_dependent(program, theirs) {
+        Some(LATE)
     } else {
         (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
     }
+}
+
+/// The cases of [`LATE`].
+fn has_missed_dependent(program: &Program, theirs: &State) -> bool {
+    theirs.objects("Secret").any(|owner| match program.steps.last() {
+        Some(Step::CreateOwned(_) | Step::Own { .. }) => meta::finalizers(owner).contains(&"foregroundDeletion"),
+        Some(Step::Delete(Dependents::Foreground)) => {
+            meta::name(owner) == meta::name(&program.workload) && !meta::owner_references(owner).is_empty()
+        }
+        _ => false,
+    })
 }
 
 #[async_trait(?Send)]

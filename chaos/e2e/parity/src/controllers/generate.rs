@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use keelstone_machinery::meta;
 use rand::{rngs::StdRng, seq::IndexedRandom, Rng, SeedableRng};
 use serde::Deserialize;
 use serde_json::Value;
@@ -49,6 +50,11 @@ pub(super) fn program(seed: u64) -> Program {
     }
     let steps = serde_json::from_value(steps.into()).expect("each move is a step");
     Program { nodes: workload.nodes, backs_off: workload.backs_off, workload: object, steps }
+}
+
+/// The kind of the workload in the seed's program.
+pub fn kind_of(seed: u64) -> String {
+    meta::kind(&program(seed).workload).into()
 }
 
 #[cfg(test)]

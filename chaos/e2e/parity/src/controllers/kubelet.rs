@@ -42,8 +42,8 @@ pub(super) fn status(pod: &Value, report: Report, time: &str) -> Value {
         conditions.extend(known.filter(|condition| condition["reason"] == "DeletionByTaintManager").cloned());
     }
     let restarts = pod["status"]["containerStatuses"][0]["restartCount"].as_i64().unwrap_or(0);
-    let container = &pod["spec"]["containers"][0];
-    json!({"status": {"phase": phase, "conditions": conditions, "containerStatuses": [{
+    let (container, address) = (&pod["spec"]["containers"][0], &pod["metadata"]["annotations"]["ip"]);
+    json!({"status": {"phase": phase, "podIP": address, "conditions": conditions, "containerStatuses": [{
         "name": container["name"], "image": container["image"], "imageID": "", "ready": ready_since.is_some(),
         "restartCount": restarts + i64::from(report == Report::Restarted), "state": state,
     }]}})

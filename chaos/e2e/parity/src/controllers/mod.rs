@@ -5,6 +5,7 @@
 
 mod cluster;
 mod compare;
+mod endpoints;
 mod generate;
 mod kubelet;
 mod program;
@@ -15,6 +16,7 @@ mod state;
 
 pub use cluster::Cluster;
 pub use compare::Clusters;
+pub use generate::kind_of;
 pub use program::Program;
 pub use recorded::Recorded;
 pub use state::INTENDED;

@@ -33,6 +33,18 @@ pub(super) enum Step {
         kind: String,
         pick: usize,
     },
+    /// A merge patch of an object of this kind.
+    Change {
+        kind: String,
+        pick: usize,
+        patch: Value,
+    },
+    /// Gives a Secret another owner.
+    Own {
+        owner: usize,
+        dependent: usize,
+        blocks: bool,
+    },
     Node {
         pick: usize,
         patch: Value,

@@ -116,6 +116,18 @@ impl<'a> Run<'a> {
                 let options = DeleteOptions::default().propagation(Propagation::Background);
                 self.api(kind).delete(meta::name(object), &options).await?;
             }
+            Step::Change { kind, pick, patch } => {
+                let Some(object) = picked(state.objects(kind), *pick) else { return Ok(()) };
+                merge(&self.api(kind), meta::name(object), self.in_namespace(patch)).await?;
+            }
+            Step::Own { owner, dependent, blocks } => {
+                let secrets = [owner, dependent].map(|pick| picked(state.objects("Secret"), *pick));
+                let [Some(owner), Some(dependent)] = secrets else { return Ok(()) };
+                let patch =
+                    Patch::Strategic(json!({"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Secret",
+                    "name": meta::name(owner), "uid": meta::uid(owner), "blockOwnerDeletion": blocks}]}}));
+                self.api("Secret").patch(meta::name(dependent), &patch, &PatchOptions::default()).await?;
+            }
             Step::Node { pick, patch } => {
                 let Some(node) = picked(state.objects("Node"), *pick) else { return Ok(()) };
                 merge(&self.cluster.api("Node", ""), meta::name(node), patch.clone()).await?;
@@ -159,6 +171,10 @@ impl<'a> Run<'a> {
             && matches!(step, Step::Stop | Step::Pod { .. })
         {
             self.poke(state, "StatefulSet").await?;
+        }
+        // It looks at a claim only every 15 s when volumes change.
+        if meta::kind(workload) == "PersistentVolumeClaim" && !matches!(step, Step::Delete(_)) {
+            self.poke(state, "PersistentVolumeClaim").await?;
         }
         Ok(())
     }
@@ -232,9 +248,11 @@ impl<'a> Run<'a> {
     }
 
     async fn create(&self, object: &Value) -> ClientResult<()> {
-        let text = object.to_string().replace(NAMESPACE, self.namespace);
-        let object: Value = serde_json::from_str(&text).unwrap_or_default();
-        self.api(meta::kind(&object)).create(&object.into()).await.map(drop)
+        self.api(meta::kind(object)).create(&self.in_namespace(object).into()).await.map(drop)
+    }
+
+    fn in_namespace(&self, object: &Value) -> Value {
+        serde_json::from_str(&object.to_string().replace(NAMESPACE, self.namespace)).unwrap_or_default()
     }
 
     async fn delete_workload(&self, dependents: Dependents) -> ClientResult<()> {

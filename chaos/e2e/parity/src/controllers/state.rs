@@ -9,7 +9,7 @@ use keelstone_machinery::{meta, names::GENERATED_PREFIX_CHARS_MAX};
 use regex::{Captures, Regex};
 use serde_json::{json, Map, Value};
 
-use super::cluster::Cached;
+use super::{cluster::Cached, endpoints};
 use crate::plain::pattern_of;
 
 const HASHES: &str = "Template hashes differ, and so do the names of ReplicaSets and ControllerRevisions.";
@@ -23,14 +23,19 @@ const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the
 pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 pub(super) const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
 pub(super) const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
+pub(super) const RESUMED: &str = "A resumed Deployment is `Progressing` as soon as it creates a ReplicaSet.";
+pub(super) const LATE: &str =
+    "A deletion in the foreground also deletes the dependents that are added while it waits, or form a cycle.";
 pub(super) const ADOPTED: &str =
     "A DaemonSet replaces adopted pods that have another template but the same `pod-template-generation`.";
 pub(super) const REGROWN: &str =
     "A StatefulSet with `whenScaled: Delete` keeps a claim if it scales up before that claim is deleted.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 12] =
-    [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, ORPHANS, SUSPENDED, CLAIMS, PAUSED, ADOPTED, REGROWN];
+pub const INTENDED: [&str; 14] = [
+    HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, ORPHANS, SUSPENDED, CLAIMS, PAUSED, RESUMED, LATE, ADOPTED,
+    REGROWN,
+];
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -157,6 +162,15 @@ impl State {
         self.objects("Deployment").any(keeps_none) && self.objects("ReplicaSet").next().is_none()
     }
 
+    /// The case of [`RESUMED`]: Kubernetes' second write of the status conflicts with its first, and no pod causes a third.
+    pub fn has_unreported_rollout(&self) -> bool {
+        let has_reason = |kind, reason: &str| {
+            let mut conditions = self.objects(kind).filter_map(|one| one["status"]["conditions"].as_array()).flatten();
+            conditions.any(|condition| condition["reason"] == reason)
+        };
+        has_reason("Deployment", "DeploymentResumed") && has_reason("ReplicaSet", "FailedCreate")
+    }
+
     /// The case of [`ADOPTED`]: a DaemonSet that is created again counts its templates from 1.
     pub fn has_mistaken_pod(&self) -> bool {
         let newest = self.objects("ControllerRevision").max_by_key(|one| one["revision"].as_i64());
@@ -240,13 +254,21 @@ fn shown(kind: &str, object: &Value) -> Value {
     if let Some(labels) = shown["metadata"]["labels"].as_object_mut() {
         labels.retain(|key, _| !(key.ends_with("controller-uid") || kind == "Job" && key.ends_with("job-name")));
     }
+    // Kubernetes sets it only if the last change has a time.
+    if let Some(annotations) = shown["metadata"]["annotations"].as_object_mut() {
+        annotations.remove("endpoints.kubernetes.io/last-change-trigger-time");
+    }
     shown["spec"] = match kind {
-        "Pod" => only(spec, &["nodeName", "hostname", "subdomain", "affinity", "volumes"]),
-        _ => only(spec, &["replicas", "minReadySeconds", "taints"]),
+        "Pod" => only(spec, &["nodeName", "hostname", "subdomain", "affinity", "volumes", "activeDeadlineSeconds"]),
+        "Endpoints" => endpoints::of_endpoints(object),
+        "EndpointSlice" => endpoints::of_slice(object),
+        "PersistentVolume" => json!({"claim": spec["claimRef"]["name"], "hasUid": spec["claimRef"]["uid"].is_string()}),
+        _ => only(spec, &["replicas", "minReadySeconds", "taints", "volumeName"]),
     };
     match kind {
         "Pod" => {
-            shown["spec"]["container"] = only(&spec["containers"][0], &["image", "env"]);
+            shown["spec"]["container"] = only(&spec["containers"][0], &["image", "env", "resources"]);
+            shown["spec"]["initContainer"] = only(&spec["initContainers"][0], &["restartPolicy", "resources"]);
             let toleration =
                 |one: &Value| only(one, &["key", "operator", "effect"]).to_string().replace(['"', '{', '}'], "");
             shown["spec"]["tolerations"] =
@@ -254,6 +276,8 @@ fn shown(kind: &str, object: &Value) -> Value {
             let container = only(&status["containerStatuses"][0], &["restartCount", "state"]);
             status = json!({"phase": status["phase"], "conditions": status["conditions"], "container": container});
         }
+        // Kubernetes drops it when it reuses a slice.
+        "EndpointSlice" => shown["metadata"]["generateName"] = Value::Null,
         "Node" => (shown["metadata"]["annotations"], status) = (Value::Null, Value::Null),
         // It keeps the counts of the last pass that succeeded.
         "PodDisruptionBudget" if status["conditions"][0]["reason"] == "SyncFailed" => {

@@ -86,6 +86,57 @@ parts:
   - &missed {patch!: {status!: {lastScheduleTime!: {any: ["1900-01-01T00:00:00Z", "2020-01-01T00:00:00Z"]}}}}
   - &next-run {patch!: {spec!: {suspend!: true, schedule!: {any: ["1 0 1 1 *", "2 0 1 1 *", "3 0 1 1 *"]}}}}
 
+  # Services. A pod gets the address in its annotation `ip`.
+  - &either {any: [true, false]}
+  - &closeness {any: [PreferSameZone, PreferSameNode, null]}
+  - &ports [{name!: a, port!: 80, targetPort: {any: [8080, web]}, appProtocol: http}, {name!: b, port!: 53, protocol: UDP, targetPort: web}]
+  - &listener {name!: c, image!: i, ports: [{name!: web, containerPort!: {any: [81, 82]}, protocol: UDP}]}
+  - &backend
+    create!:
+      kind!: Pod
+      metadata!:
+        any:
+          - {<<: *labels, name!: a, annotations!: {ip!: 10.1.0.1}}
+          - {<<: *labels, name!: b, annotations!: {ip!: 10.1.0.2}}
+          - {<<: *labels, name!: c, annotations!: {ip!: {any: [10.1.0.1, 10.1.0.3, "fd00::3"]}}}
+      spec!: {<<: *pod, containers!: [*listener], initContainers: [{<<: *listener, name!: s, restartPolicy: Always}], hostname: h, subdomain: w}
+  - &addresses [{ip!: 10.1.0.1}, {ip!: 10.1.0.2, hostname!: h, nodeName!: n}, {ip!: "fd00::3"}]
+  - &subset {addresses!: *addresses, notReadyAddresses: *addresses, ports!: [{name!: a, port!: 80}, {name!: b, port!: 53, protocol: UDP}]}
+  - &subsets [*subset, {notReadyAddresses!: [{ip!: 10.1.0.4}], ports: [{port!: 81}]}]
+
+  # Owners
+  - &dependent {createOwned!: {kind!: Secret, metadata!: {name!: {any: [a, b, c]}, finalizers: [example.com/p]}}}
+  - &own {own!: {owner!: *pick, dependent!: *pick, blocks!: {any: [true, true, false]}}}
+
+  # Volumes. Their sizes differ, because Kubernetes picks among equal ones at random.
+  - &storage
+    storageClassName!: "@namespace@"
+    accessModes!: {any: [[ReadWriteOnce], [ReadWriteOnce], [ReadWriteOnce, ReadOnlyMany]]}
+    volumeMode: {any: [Filesystem, Filesystem, Block]}
+  - &claim
+    <<: *storage
+    resources!: {requests!: {storage!: {any: [1Mi, 1Mi, 2Mi]}}}
+    selector: {matchLabels: {app!: w}}
+    volumeName: {any: ["", "@namespace@-a"]}
+  - &reservation {namespace!: "@namespace@", name!: {any: [w, w, other]}, uid!: null}
+  - &source {<<: *storage, csi!: {driver!: d, volumeHandle!: h}, claimRef: {any: [null, *reservation]}, persistentVolumeReclaimPolicy: Delete}
+  - &volume
+    create!:
+      any:
+        - {kind!: PersistentVolume, metadata!: {name!: "@namespace@-a", labels: {app!: w}}, spec!: {<<: *source, capacity!: {storage!: 2Mi}}}
+        - {kind!: PersistentVolume, metadata!: {name!: "@namespace@-b", labels: {app!: w}}, spec!: {<<: *source, capacity!: {storage!: 1Mi}}}
+        - {kind!: PersistentVolume, metadata!: {name!: "@namespace@-c", labels: {app!: w}}, spec!: {<<: *source, capacity!: {storage!: 3Mi}}}
+
+  # Quotas. Names are generated, because the charge for a creation that fails is released at different times.
+  - &counts {pods!: "2", count/pods: "3", secrets: "1", count/secrets: "2", requests.storage: 2Mi, persistentvolumeclaims: "2"}
+  - &amounts {pods: "2", cpu!: {any: ["1", "2"]}, limits.cpu: "3", requests.memory: 3Mi}
+  - &needy {name!: c, image!: i, resources!: {limits!: {cpu!: {any: [500m, "1"]}, memory!: 1Mi}, requests: {cpu!: 100m}}}
+  - &consumer
+    create!:
+      kind!: Pod
+      metadata!: &counted {generateName!: x-}
+      spec!: {<<: *pod, containers!: [*needy], initContainers: [{<<: *needy, name!: s, restartPolicy: Always}], activeDeadlineSeconds: 999}
+
 workloads:
   - nodes: 1
     object:
@@ -261,3 +312,79 @@ workloads:
       - {pod!: {pick!: *pick, event!: {is!: {exited!: {any: [0, 0, 1]}}}}}
       - {pod!: {pick!: *pick, event!: {is!: {exited!: {any: [0, 0, 1]}}}}}
       - {any: [start, stop, {remove!: {kind!: Job, pick!: *pick}}]}
+
+  - nodes: 1
+    object:
+      apiVersion!: v1
+      kind!: Service
+      metadata!: {name!: w, labels: {team: x}}
+      spec!: {selector!: {app!: w}, clusterIP: None, ports!: *ports, publishNotReadyAddresses: true, trafficDistribution: *closeness}
+    first: {node!: {pick!: 0, patch!: {metadata!: {labels!: {topology.kubernetes.io/zone: z}}}}}
+    moves:
+      - [*backend, start]
+      - [*backend, *backend, start]
+      - stop
+      - *health
+      - *finish
+      - *loss
+      - {pod!: {pick!: *pick, event!: relabeled}}
+      - {patch!: {spec!: {any: [{ports!: *ports}, {publishNotReadyAddresses!: *either}, {trafficDistribution!: *closeness}]}}}
+      - {patch!: {metadata!: {labels!: {team!: {any: [y, null]}}}}}
+      - {patch!: {spec!: {selector!: {any: [null, {app!: w}, {app!: other}]}}}}
+      - {remove!: {kind!: {any: [Endpoints, EndpointSlice]}, pick!: *pick}}
+      - [{delete!: {any: [Background, Foreground]}}, recreate]
+
+  # The Endpoints of a Service without a selector are mirrored.
+  - nodes: 0
+    object: {apiVersion!: v1, kind!: Service, metadata!: *name, spec!: {clusterIP: None, ports!: *ports}}
+    first: &manual {create!: {kind!: Endpoints, metadata!: *name, subsets: *subsets}}
+    moves:
+      - {change!: {kind!: Endpoints, pick!: 0, patch!: {subsets!: *subsets}}}
+      - {change!: {kind!: Endpoints, pick!: 0, patch!: {subsets!: {any: [*subsets, null]}}}}
+      - {change!: {kind!: Endpoints, pick!: 0, patch!: {metadata!: {labels: {team!: {any: [x, null]}}, annotations: {note!: {any: [x, null]}}}}}}
+      - {change!: {kind!: Endpoints, pick!: 0, patch!: {metadata!: {labels!: {endpointslice.kubernetes.io/skip-mirror!: {any: ["true", "false", null]}}}}}}
+      - [{remove!: {kind!: {any: [Endpoints, EndpointSlice]}, pick!: *pick}}, *manual]
+      - [{delete!: Background}, recreate, *manual]
+
+  # The garbage collector, on Secrets that own one another.
+  - nodes: 0
+    object: {apiVersion!: v1, kind!: Secret, metadata!: {name!: w, finalizers: [example.com/p]}}
+    moves:
+      - [*dependent, *dependent, *own]
+      - [*dependent, *own, *own]
+      - {change!: {kind!: Secret, pick!: *pick, patch!: {metadata!: {any: [{ownerReferences!: null}, {finalizers!: null}]}}}}
+      - {remove!: {kind!: Secret, pick!: *pick}}
+      - [{delete!: {any: [Orphan, Foreground, Foreground, Background]}}, recreate]
+
+  - nodes: 1
+    object: {apiVersion!: v1, kind!: PersistentVolumeClaim, metadata!: *name, spec!: *claim}
+    moves:
+      - *volume
+      - *volume
+      - [{delete!: Background}, *volume, *volume, recreate]
+      - [{delete!: Background}, recreate]
+      - {remove!: {kind!: PersistentVolume, pick!: *pick}}
+      - {change!: {kind!: PersistentVolume, pick!: *pick, patch!: {spec!: {claimRef!: {any: [null, null, {<<: *reservation, name!: other}]}}}}}
+      - [{create!: {kind!: Pod, metadata!: *name, spec!: {<<: *pod, volumes!: [{name!: v, persistentVolumeClaim!: {claimName!: w}}]}}}, start]
+      - [{any: [*finish, *loss]}, stop]
+
+  - nodes: 1
+    object:
+      apiVersion!: v1
+      kind!: ResourceQuota
+      metadata!: *name
+      spec!:
+        any:
+          - {hard!: *counts}
+          - {hard!: *amounts}
+          - {hard!: *amounts, scopes!: [{any: [Terminating, NotTerminating]}, NotBestEffort]}
+    moves:
+      - [*consumer, start]
+      - [*consumer, *consumer]
+      - {create!: {kind!: Secret, metadata!: *counted}}
+      - {create!: {kind!: PersistentVolumeClaim, metadata!: *counted, spec!: {<<: *storage, resources!: {requests!: {storage!: 1Mi}}}}}
+      - {remove!: {kind!: {any: [Secret, PersistentVolumeClaim]}, pick!: *pick}}
+      - {change!: {kind!: Pod, pick!: *pick, patch!: {spec!: {activeDeadlineSeconds!: 900}}}}
+      - {patch!: {spec!: {hard!: {any: [*counts, *amounts, {pods!: null}]}}}}
+      - *finish
+      - [*loss, stop]

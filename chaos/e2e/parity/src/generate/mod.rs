@@ -8,6 +8,7 @@ mod focus;
 mod managers;
 mod odd;
 mod policy;
+pub mod requests;
 mod schema;
 mod steps;
 pub(crate) mod template;
@@ -132,8 +133,7 @@ pub fn program(seed: u64) -> Program {
 
 fn program_for(seed: u64, mut random: StdRng, revisions: &[Kind]) -> Program {
     let (kind, later) = (&revisions[0], &revisions[1..]);
-    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
-    let setup = [vec![install("namespaces", &namespace)], kind.setup()].concat();
+    let setup = [vec![namespace()], kind.setup()].concat();
     let count = random.random_range(STEPS_MAX / 2..=STEPS_MAX).div_ceil(later.len().max(1));
     let focus = focus::Focus::new(seed, &mut random);
     let mut generator = Steps::new(random, focus, kind);
@@ -169,6 +169,10 @@ fn built_in(random: &mut StdRng) -> Option<&'static Kind> {
 fn url_of(plural: &str, object: &Value) -> String {
     let collection = collection(meta::api_version(object), plural, meta::namespace(object).is_empty());
     format!("{collection}/{}", meta::name(object))
+}
+
+fn namespace() -> Step {
+    install("namespaces", &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}))
 }
 
 /// An apply, so that it can be repeated.

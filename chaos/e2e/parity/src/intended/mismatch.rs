@@ -228,9 +228,12 @@ impl Mismatch<'_> {
         let lacks_key = owners.contains("\"i:")
             || owners.contains(":null}\"")
             || conditions.any(|one| text(&one["type"]).is_empty());
+        // Kubernetes then also discards the entries that the client has sent.
+        let is_of_owners =
+            |cause: &Value| cause["field"] == "<nil>" || text(&cause["field"]).contains("managedFields[");
         (lacks_key || is_custom(self.theirs))
             && meta::managed_fields(self.theirs) == meta::managed_fields(self.before)
-            && self.is_only_in(&[OWNERS])
+            && (self.is_only_in(&[OWNERS]) || all_causes(self.ours, is_of_owners))
     }
 
     pub(super) fn counts_idle_update(&self) -> bool {
