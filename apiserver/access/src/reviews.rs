@@ -1,9 +1,11 @@
 //! The reviews: questions about access, answered in the request's own object.
 
+mod selectors;
+
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::GroupKind,
-    selector::{FieldOperator, FieldRequirement, FieldSelector, LabelSelector},
+    meta,
     status::{ApiResult, ApiStatus},
 };
 use serde_json::{json, Value};
@@ -15,32 +17,38 @@ use crate::{
     Attributes, User,
 };
 
+/// The metadata that an access review must not have. The server would overwrite the other fields.
+const CLIENT_METADATA: [&str; 8] =
+    ["name", "generateName", "resourceVersion", "generation", "labels", "annotations", "ownerReferences", "finalizers"];
+
 /// Answers SelfSubjectAccessReview for the asking user.
 ///
 /// # Errors
-/// 422 unless exactly one of resourceAttributes and nonResourceAttributes is given.
+/// 422 for an invalid review.
 pub fn self_subject_access(authorizer: &impl Authorize, user: &User, mut review: Value) -> ApiResult<Value> {
     let mut causes = Causes::new();
-    check_attributes(&review["spec"], &mut causes);
+    check(&review, &mut causes);
     invalid_if_any(causes)?;
-    let attributes = attributes_of(&review["spec"], user.clone());
-    fill_access(authorizer, &attributes, &mut review);
+    fill_access(authorizer, user.clone(), &mut review);
     Ok(review)
 }
 
 /// Answers SubjectAccessReview, or LocalSubjectAccessReview if `namespace` is not empty.
 ///
 /// # Errors
-/// 422 if the review names no user, or the local review is about another namespace.
+/// 422 for an invalid review, and for a local one about anything outside its namespace; 400 if it is in another one.
 pub fn subject_access(authorizer: &impl Authorize, namespace: &str, mut review: Value) -> ApiResult<Value> {
+    if !namespace.is_empty() && !["", namespace].contains(&meta::namespace(&review)) {
+        return Err(ApiStatus::bad_request("the namespace of the review does not match the namespace in the URL"));
+    }
     let spec = &review["spec"];
     let mut user = User { name: text(spec, "user").into(), uid: text(spec, "uid").into(), ..User::default() };
     user.groups = texts(spec.get("groups"));
     for (key, values) in spec["extra"].as_object().into_iter().flatten() {
-        user.extra.insert(key.to_lowercase(), texts(Some(values)));
+        user.extra.insert(key.clone(), texts(Some(values)));
     }
     let mut causes = Causes::new();
-    check_attributes(spec, &mut causes);
+    check(&review, &mut causes);
     if user.name.is_empty() && user.groups.is_empty() {
         causes.invalid(&Path::from("spec.user"), "", "at least one of user or group must be specified");
     }
@@ -49,9 +57,11 @@ pub fn subject_access(authorizer: &impl Authorize, namespace: &str, mut review: 
         let at = Path::from("spec.resourceAttributes.namespace");
         causes.invalid(&at, text(asked, "namespace"), "must match metadata.namespace");
     }
+    if let Some(path) = spec.get("nonResourceAttributes").filter(|path| !namespace.is_empty() && path.is_object()) {
+        causes.invalid(&Path::from("spec.nonResourceAttributes"), path.clone(), "is not allowed in a local review");
+    }
     invalid_if_any(causes)?;
-    let attributes = attributes_of(spec, user);
-    fill_access(authorizer, &attributes, &mut review);
+    fill_access(authorizer, user, &mut review);
     Ok(review)
 }
 
@@ -122,13 +132,16 @@ fn refusal(error: &TokenError) -> String {
     }
 }
 
-fn fill_access(authorizer: &impl Authorize, attributes: &Attributes, review: &mut Value) {
-    let decision = authorizer.authorize(attributes);
+fn fill_access(authorizer: &impl Authorize, user: User, review: &mut Value) {
+    let mut attributes = attributes_of(&review["spec"], user);
+    let ignored = selectors::read(&review["spec"]["resourceAttributes"], &mut attributes);
+    let decision = authorizer.authorize(&attributes);
+    let errors: Vec<_> = [decision.error].into_iter().filter(|error| !error.is_empty()).chain(ignored).collect();
     let mut status = json!({"allowed": decision.allowed});
     if decision.denied {
         status["denied"] = true.into();
     }
-    for (field, text) in [("reason", decision.reason), ("evaluationError", decision.error)] {
+    for (field, text) in [("reason", decision.reason), ("evaluationError", errors.join("; "))] {
         if !text.is_empty() {
             status[field] = text.into();
         }
@@ -136,9 +149,14 @@ fn fill_access(authorizer: &impl Authorize, attributes: &Attributes, review: &mu
     review["status"] = status;
 }
 
-/// A review asks for one thing.
-fn check_attributes(spec: &Value, causes: &mut Causes) {
-    let (resource, path) = (&spec["resourceAttributes"], &spec["nonResourceAttributes"]);
+/// The errors that any access review can have.
+fn check(review: &Value, causes: &mut Causes) {
+    let (metadata, empty) = (&review["metadata"], [json!(null), json!(""), json!(0), json!([]), json!({})]);
+    if CLIENT_METADATA.iter().any(|field| !empty.contains(&metadata[field])) {
+        causes.invalid(&Path::new("metadata"), metadata.clone(), "must be empty");
+    }
+    let (resource, path) = (&review["spec"]["resourceAttributes"], &review["spec"]["nonResourceAttributes"]);
+    selectors::check(resource, causes);
     if resource.is_object() == path.is_object() {
         let detail = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
         causes.invalid(&Path::new("spec"), path.clone(), detail);
@@ -172,37 +190,8 @@ fn attributes_of(spec: &Value, user: User) -> Attributes {
         subresource: text(of, "subresource").into(),
         namespace: text(of, "namespace").into(),
         name: text(of, "name").into(),
-        path: String::new(),
-        field_selector: field_selector(&of["fieldSelector"]),
-        label_selector: label_selector(&of["labelSelector"]),
+        ..Attributes::default()
     }
-}
-
-/// The selector as one text, or as requirements. What cannot be read is left out: that asks for more objects.
-fn field_selector(of: &Value) -> FieldSelector {
-    let mut selector = FieldSelector::parse(text(of, "rawSelector")).unwrap_or_default();
-    for requirement in of.get("requirements").and_then(Value::as_array).into_iter().flatten() {
-        let values = texts(requirement.get("values"));
-        let operator = match text(requirement, "operator") {
-            "In" => FieldOperator::Equals,
-            "NotIn" => FieldOperator::NotEquals,
-            _ => continue,
-        };
-        if let [value] = &values[..] {
-            let field = text(requirement, "key").to_owned();
-            selector.requirements.push(FieldRequirement { field, operator, value: value.clone() });
-        }
-    }
-    selector
-}
-
-/// The label selector of a review.
-fn label_selector(of: &Value) -> LabelSelector {
-    let raw = text(of, "rawSelector");
-    if !raw.is_empty() {
-        return LabelSelector::parse(raw).unwrap_or_default();
-    }
-    LabelSelector::from_value(&json!({"matchExpressions": of["requirements"]})).unwrap_or_default()
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {

@@ -1,6 +1,7 @@
 use keelstone_machinery::{
     percent,
     status::{ApiResult, ApiStatus},
+    validation::{dns1123_label, dns1123_subdomain},
 };
 
 use crate::{
@@ -53,7 +54,7 @@ pub fn impersonation_checks(real: &User, wanted: &User) -> Vec<Attributes> {
     let check = |group: &str, resource: &str, namespace: &str, name: &str| {
         Attributes::resource(real, "impersonate", group, resource, namespace, name)
     };
-    match wanted.service_account_name() {
+    match account_name(wanted) {
         Some((namespace, name)) => checks.push(check("", "serviceaccounts", namespace, name)),
         None => checks.push(check("", "users", "", &wanted.name)),
     }
@@ -71,11 +72,17 @@ pub fn impersonation_checks(real: &User, wanted: &User) -> Vec<Attributes> {
     checks
 }
 
+/// A name that no service account can have is that of an ordinary user.
+pub(super) fn account_name(user: &User) -> Option<(&str, &str)> {
+    user.service_account_name()
+        .filter(|(namespace, name)| dns1123_label(namespace).is_empty() && dns1123_subdomain(name).is_empty())
+}
+
 impl User {
     /// Adds the groups that every user has. A user who is named unauthenticated does not become authenticated.
     pub fn with_implied_groups(mut self) -> Self {
         if self.groups.is_empty() {
-            if let Some((namespace, _)) = self.service_account_name() {
+            if let Some((namespace, _)) = account_name(&self) {
                 self.groups = vec![SERVICE_ACCOUNTS.into(), format!("{SERVICE_ACCOUNTS}:{namespace}")];
             }
         }

@@ -6,7 +6,7 @@ use keelstone_machinery::{
     validation::dns1123_subdomain,
 };
 
-use super::impersonation_checks;
+use super::{impersonation::account_name, impersonation_checks};
 use crate::{
     authz::Authorizer,
     user::{MASTERS, NODES_GROUP, NODE_OF_ACCOUNT, NODE_USER_PREFIX},
@@ -91,7 +91,7 @@ fn modes(sender: &User, wanted: &User) -> &'static [&'static str] {
     let runs_on = |node: &str| {
         sender.service_account_name().is_some() && sender.extra.get(NODE_OF_ACCOUNT).is_some_and(|own| *own == [node])
     };
-    match (node_name(wanted), wanted.service_account_name()) {
+    match (node_name(wanted), account_name(wanted)) {
         (None, None) => &["user-info"],
         _ if !is_only_name => &[],
         (Some(node), _) if runs_on(node) => &[ASSOCIATED_NODE, "arbitrary-node"],
@@ -117,7 +117,7 @@ fn steps(mode: Option<&str>, request: &Attributes, wanted: &User) -> Vec<Step> {
         subresource: subresource.into(),
         ..Attributes::resource(&sender, &verb(mode), GROUP, resource, "", name)
     };
-    let name = match (node_name(wanted), wanted.service_account_name()) {
+    let name = match (node_name(wanted), account_name(wanted)) {
         (Some(node), _) => on("nodes", "", if mode == ASSOCIATED_NODE { "*" } else { node }),
         (_, Some((namespace, name))) => Attributes { namespace: namespace.into(), ..on("serviceaccounts", "", name) },
         _ => on("users", "", &wanted.name),

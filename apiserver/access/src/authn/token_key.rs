@@ -24,7 +24,7 @@ pub enum TokenError {
     Expired,
     #[error("service account token is not valid yet")]
     NotYetValid,
-    #[error("token audiences {found:?} is invalid for the target audiences {wanted:?}")]
+    #[error("token audiences [{}] is invalid for the target audiences [{}]", spaced(.found), spaced(.wanted))]
     Audience { found: Vec<String>, wanted: Vec<String> },
     #[error("service account token has been invalidated: {0}")]
     Invalidated(String),
@@ -37,6 +37,10 @@ pub enum TokenError {
     /// The server could not find out whether the token is still valid.
     #[error("{0}")]
     Unchecked(ApiStatus),
+}
+
+fn spaced(texts: &[String]) -> String {
+    texts.iter().map(|text| format!("{text:?}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Keys that sign and verify service account tokens. All masters hold the same signing key,

@@ -1,4 +1,4 @@
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, iter::once, sync::Arc};
 
 use keelstone_machinery::selector::LabelSelector;
 use serde_json::Value;
@@ -10,6 +10,8 @@ use super::{
 use crate::{user::MASTERS, Attributes, Listed, Lister, User};
 
 pub(super) const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
+/// A refusal names this many of the roles that are bound to its user but do not exist.
+const MISSING_ROLES_MAX: usize = 8;
 
 /// Role-based access control: a request is allowed if any rule of any role bound to its user allows it.
 /// Roles and bindings are read from memory, so decisions need no quorum.
@@ -30,14 +32,19 @@ impl Rbac {
         }
         let combined = attributes.combined_resource();
         let mut reason = String::new();
-        self.visit_rules(&attributes.user, &attributes.namespace, |rule, describe| {
+        let missing = self.visit_rules(&attributes.user, &attributes.namespace, |rule, describe| {
             let allowed = stored_rule_allows(rule, attributes, &combined);
             if allowed {
                 reason = format!("RBAC: allowed by {}", describe());
             }
             !allowed
         });
-        Decision { allowed: !reason.is_empty(), reason, ..Decision::default() }
+        match &missing[..] {
+            _ if !reason.is_empty() => Decision::allow(reason),
+            [] => Decision::default(),
+            [one] => Decision::leave(format!("rbac: RBAC: {one}")),
+            all => Decision::leave(format!("rbac: RBAC: [{}]", all.join(", "))),
+        }
     }
 
     /// All rules that hold for the user in the namespace (and at cluster scope).
@@ -57,40 +64,32 @@ impl Rbac {
         Some(PolicyRule::wanted(Some(&Value::Array(self.rules_of(&role).into_owned()))))
     }
 
-    /// Calls `visit` with every rule that applies until it returns false.
-    fn visit_rules(&self, user: &User, namespace: &str, mut visit: impl FnMut(&Value, &dyn Fn() -> String) -> bool) {
-        for binding in self.lister.cluster_role_bindings(user) {
-            if !self.visit_binding(user, "", &binding, &mut visit) {
-                return;
-            }
-        }
-        if namespace.is_empty() {
-            return;
-        }
-        for binding in self.lister.list(RBAC_GROUP, "rolebindings", Some(namespace)) {
-            if !self.visit_binding(user, namespace, &binding, &mut visit) {
-                return;
-            }
-        }
-    }
-
-    fn visit_binding(
+    /// Calls `visit` with every rule that applies until it returns false. Returns a message for each missing role.
+    fn visit_rules(
         &self,
         user: &User,
         namespace: &str,
-        binding: &Value,
-        visit: &mut impl FnMut(&Value, &dyn Fn() -> String) -> bool,
-    ) -> bool {
-        let subjects = binding.get("subjects").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        let Some(subject) = subjects.iter().find(|s| subject_is(s, user, namespace)) else {
-            return true;
-        };
-        let role_ref = &binding["roleRef"];
-        let Some(role) = self.find_role(namespace, role_ref) else {
-            return true;
-        };
-        let describe = || describe_binding(binding, namespace, role_ref, subject);
-        self.rules_of(&role).iter().all(|rule| visit(rule, &describe))
+        mut visit: impl FnMut(&Value, &dyn Fn() -> String) -> bool,
+    ) -> Vec<String> {
+        let global = self.lister.cluster_role_bindings(user).into_iter().map(|binding| ("", binding));
+        let local = once(namespace).filter(|namespace| !namespace.is_empty());
+        let local = local.flat_map(|namespace| self.lister.list(RBAC_GROUP, "rolebindings", Some(namespace)));
+        let mut missing = Vec::new();
+        for (namespace, binding) in global.chain(local.map(|binding| (namespace, binding))) {
+            let mut subjects = binding["subjects"].as_array().into_iter().flatten();
+            let Some(subject) = subjects.find(|subject| subject_is(subject, user, namespace)) else { continue };
+            let role_ref = &binding["roleRef"];
+            if let Some(role) = self.find_role(namespace, role_ref) {
+                let describe = || describe_binding(&binding, namespace, role_ref, subject);
+                if !self.rules_of(&role).iter().all(|rule| visit(rule, &describe)) {
+                    break;
+                }
+            } else if missing.len() < MISSING_ROLES_MAX {
+                let (kind, name) = (text(role_ref, "kind").to_lowercase(), text(role_ref, "name"));
+                missing.push(format!("{kind}.{RBAC_GROUP} {name:?} not found"));
+            }
+        }
+        missing
     }
 
     fn find_role(&self, namespace: &str, role_ref: &Value) -> Option<Listed> {
@@ -162,7 +161,10 @@ fn describe_binding(binding: &Value, namespace: &str, role_ref: &Value, subject:
         namespace => ("RoleBinding", format!("{name}/{namespace}")),
     };
     let subject = match text(subject, "kind") {
-        kind @ "ServiceAccount" => format!("{kind} \"{}/{}\"", text(subject, "name"), text(subject, "namespace")),
+        kind @ "ServiceAccount" => {
+            let own = Some(text(subject, "namespace")).filter(|own| !own.is_empty());
+            format!("{kind} \"{}/{}\"", text(subject, "name"), own.unwrap_or(namespace))
+        }
         kind => format!("{kind} {:?}", text(subject, "name")),
     };
     format!("{kind} {name:?} of {} {:?} to {subject}", text(role_ref, "kind"), text(role_ref, "name"))

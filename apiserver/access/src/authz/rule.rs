@@ -59,7 +59,9 @@ impl PolicyRule {
     pub fn covers(&self, wanted: &Self) -> bool {
         let verbs = covers_all(&self.verbs, &wanted.verbs);
         let groups = covers_all(&self.api_groups, &wanted.api_groups);
-        let resources = wanted.resources.iter().all(|r| resource_matches(self.resources.iter().map(String::as_str), r));
+        let resources = wanted.resources.iter().all(|r| {
+            resource_matches(self.resources.iter().map(String::as_str), r, r.split_once('/').map(|(_, part)| part))
+        });
         let names = self.resource_names.is_empty()
             || (!wanted.resource_names.is_empty()
                 && wanted.resource_names.iter().all(|n| self.resource_names.contains(n)));
@@ -142,7 +144,11 @@ fn matches(rule: &Value, attributes: &Attributes, combined: &str) -> bool {
     }
     let names = || texts(rule, "resourceNames");
     contains_or_all(texts(rule, "apiGroups"), &attributes.group)
-        && resource_matches(texts(rule, "resources"), combined)
+        && resource_matches(
+            texts(rule, "resources"),
+            combined,
+            Some(&*attributes.subresource).filter(|part| !part.is_empty()),
+        )
         && (names().next().is_none() || names().any(|name| name == attributes.name))
 }
 
@@ -155,8 +161,7 @@ fn contains_or_all<'a>(mut list: impl Iterator<Item = &'a str>, wanted: &str) ->
 }
 
 /// `*` is every resource and subresource, `*/scale` the subresource of every resource.
-fn resource_matches<'a>(mut list: impl Iterator<Item = &'a str>, combined: &str) -> bool {
-    let subresource = combined.split_once('/').map(|(_, s)| s);
+fn resource_matches<'a>(mut list: impl Iterator<Item = &'a str>, combined: &str, subresource: Option<&str>) -> bool {
     list.any(|item| {
         item == ALL
             || item == combined

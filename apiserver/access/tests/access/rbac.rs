@@ -291,3 +291,13 @@ proptest! {
         prop_assert!(wanted.break_down().iter().all(|part| wanted.covers(part)));
     }
 }
+
+#[test]
+fn a_refusal_names_at_most_eight_missing_roles() {
+    for (bindings, named) in [(0, 0), (8, 8), (9, 8)] {
+        let mut all = vec![binding(alice()); bindings];
+        all.iter_mut().enumerate().for_each(|(index, (_, one))| one["metadata"]["name"] = index.to_string().into());
+        let decision = with(&all).authorize(&asks("get", "", "pods", "x", "a"));
+        assert_eq!((decision.allowed, decision.reason.matches("not found").count()), (false, named));
+    }
+}

@@ -1,6 +1,6 @@
 //! Claims: a node reports the size of the volume, and changes nothing else.
 
-use keelstone_machinery::status::ApiResult;
+use keelstone_machinery::{meta, status::ApiResult, zeros};
 use serde_json::Value;
 
 use super::{Operation, Write};
@@ -27,7 +27,7 @@ impl Write<'_> {
 
 /// The claim without what a node reports and what the server itself keeps.
 fn rest(claim: &Value) -> Value {
-    let mut rest = claim.clone();
+    let mut rest = zeros::as_go(&meta::gvk(claim).into(), claim.clone());
     let mut remove = |part: &str, keys: &[&str]| {
         if let Some(map) = rest.get_mut(part).and_then(Value::as_object_mut) {
             map.retain(|key, _| !keys.contains(&key.as_str()));

@@ -75,7 +75,8 @@ impl Write<'_> {
     /// # Errors
     /// 404, and what the store says.
     async fn stored(&self, resource: &str, namespace: &str, name: &str) -> ApiResult<Listed> {
-        let missing = GroupResource { group: String::new(), resource: resource.into() };
+        // Kubernetes' admission names the singular.
+        let missing = GroupResource { group: String::new(), resource: resource.trim_end_matches('s').into() };
         let found = self.lister.get_fresh("", resource, namespace, name).await?;
         found.ok_or_else(|| ApiStatus::not_found(&missing, name))
     }
