@@ -6,10 +6,10 @@ use std::{
 };
 
 use base64::Engine;
-use keelstone_machinery::{codec, validation};
+use keelstone_machinery::{codec, meta, validation};
 use regex::Regex;
 
-use crate::library::{time::parse_time, urls::Url};
+use crate::library::urls::Url;
 
 const HOSTNAME_BYTES_MAX: usize = 255;
 const LABEL_BYTES_MAX: usize = 63;
@@ -103,7 +103,7 @@ fn is_uuid(text: &str) -> bool {
 }
 
 fn is_date(text: &str) -> bool {
-    text.len() == 10 && parse_time(&format!("{text}T00:00:00Z")).is_some()
+    text.len() == 10 && meta::parse_rfc3339(&format!("{text}T00:00:00Z")).is_some()
 }
 
 fn is_date_time(text: &str) -> bool {

@@ -78,7 +78,7 @@ fn range(range: &str, field: &Field) -> Result<(RangeInclusive<u32>, usize), Str
         None => (range, None),
     };
     let (first, last) = match values.split_once('-') {
-        _ if values == "*" || values == "?" => (field.min, field.max),
+        _ if matches!(values.split('-').next(), Some("*" | "?")) => (field.min, field.max),
         Some((_, last)) if last.contains('-') => return Err(format!("too many hyphens: {range}")),
         Some((first, last)) => (value(first, field)?, value(last, field)?),
         None => {

@@ -310,7 +310,7 @@ pub fn id(causes: &mut Causes, path: &str, value: Option<i64>) {
 /// An amount of a resource; some are whole numbers.
 pub fn amount(causes: &mut Causes, path: &str, value: &Value, is_whole: bool) {
     let quantity = quantity(causes, path, value);
-    if is_whole && quantity.is_some_and(|quantity| quantity.milli() % 1000 != 0) {
+    if is_whole && quantity.is_some_and(|quantity| quantity.milli() != quantity.rounded_up().milli()) {
         invalid(causes, path, value, "must be an integer");
     }
 }

@@ -44,7 +44,7 @@ pub fn node_selector_term(term: &Value, with_values: bool, path: &str, out: &mut
 pub fn fractional(amounts: &Value, path: &str, names: &[&str], out: &mut Vec<String>) {
     for name in names {
         let Some(amount) = amounts.get(name).and_then(|amount| Quantity::from_value(amount).ok()) else { continue };
-        if amount.milli() % 1000 != 0 {
+        if amount.milli() != amount.rounded_up().milli() {
             let why = format!("fractional byte value \"{amount}\" is invalid, must be an integer");
             out.push(format!("{path}[{name}]: {why}"));
         }

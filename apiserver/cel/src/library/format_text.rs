@@ -161,7 +161,8 @@ impl Clause {
             ('X', value) => Self { letter: 'x', ..self }.write(value).map_err(|_| refused())?.to_uppercase(),
             ('f' | 'e', value) => {
                 let number = match value {
-                    Value::Double(value) => *value,
+                    // The sum has no negative zero.
+                    Value::Double(value) => *value + 0.0,
                     Value::Text(text) => match &**text {
                         "NaN" => f64::NAN,
                         "Infinity" => f64::INFINITY,
@@ -170,9 +171,13 @@ impl Clause {
                     },
                     _ => return Err(refused()),
                 };
+                // In Kubernetes, the precision of `%e` acts as a width.
+                let width = if self.letter == 'e' { self.precision } else { 0 };
                 match self.letter {
-                    _ if number.is_nan() => "NaN".into(),
-                    _ if number.is_infinite() => if number > 0.0 { "\u{221e}" } else { "-\u{221e}" }.into(),
+                    _ if number.is_nan() => format!("{:>width$}", "NaN"),
+                    _ if number.is_infinite() => {
+                        format!("{:>width$}", if number > 0.0 { "\u{221e}" } else { "-\u{221e}" })
+                    }
                     'f' => grouped(&format!("{number:.*}", self.precision)),
                     _ => scientific(number),
                 }

@@ -37,9 +37,9 @@ pub(super) fn find(name: &str) -> Option<Function> {
             _ => Err(Error::no_overload()),
         },
         "isSorted" => |args| {
-            let list = list(args)?;
+            let list = ordered(list(args)?)?;
             for (a, b) in list.iter().zip(list.iter().skip(1)) {
-                if a.order(&b)?.is_gt() {
+                if a.order(&b).is_ok_and(Ordering::is_gt) {
                     return Ok(Value::Bool(false));
                 }
             }
@@ -143,11 +143,18 @@ fn sorted<'a>(list: &List<'a>, keys: &List<'a>) -> Outcome<'a> {
     Ok(Value::from(pairs.into_iter().map(|(_, item)| item).collect::<Vec<_>>()))
 }
 
+/// The list, if each item is of a type that has an order.
+fn ordered<'l, 'a>(list: &'l List<'a>) -> Result<&'l List<'a>, Error> {
+    list.iter().filter(|item| !matches!(item, Value::Double(_))).try_for_each(|item| item.order(&item).map(drop))?;
+    Ok(list)
+}
+
+/// As in Kubernetes, an item that cannot be compared, such as NaN, is passed over.
 fn extreme<'a>(list: &List<'a>, name: &'static str, replaces: fn(Ordering) -> bool) -> Outcome<'a> {
-    let mut items = list.iter();
+    let mut items = ordered(list)?.iter();
     let mut best = items.next().ok_or_else(|| Error::new(format!("{name} called on empty list")))?;
     for item in items {
-        if replaces(best.order(&item)?) {
+        if best.order(&item).is_ok_and(replaces) {
             best = item;
         }
     }

@@ -12,6 +12,7 @@ mod optional;
 pub(crate) mod patterns;
 mod quantity;
 pub(crate) mod regex;
+mod regex_syntax;
 pub(crate) mod semver;
 mod sets;
 mod text;

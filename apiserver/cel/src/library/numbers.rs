@@ -91,7 +91,11 @@ fn double<'a>(args: &[Value<'a>]) -> Outcome<'a> {
         [Value::Double(value)] => *value,
         [Value::Int(value)] => *value as f64,
         [Value::Uint(value)] => *value as f64,
-        [Value::Text(text)] => text.parse().map_err(|_| not_converted(&args[0], "double"))?,
+        [Value::Text(text)] => {
+            // Digits that are out of range are an error, and not infinity.
+            let fits = |number: &f64| number.is_finite() || !text.contains(|c: char| c.is_ascii_digit());
+            text.parse().ok().filter(fits).ok_or_else(|| not_converted(&args[0], "double"))?
+        }
         _ => return Err(Error::no_overload()),
     }))
 }

@@ -2,7 +2,7 @@
 
 use regex::{Regex, RegexBuilder};
 
-use super::Function;
+use super::{regex_syntax::translated, Function};
 use crate::{
     constants::REGEX_BYTES_MAX,
     value::{Error, Value},
@@ -54,64 +54,6 @@ pub(super) fn compile_within(pattern: &str, bytes_max: usize) -> Result<Regex, r
     RegexBuilder::new(&translated(pattern)).size_limit(bytes_max).build()
 }
 
-/// The same pattern for this library: there classes such as `\d` are of Unicode, and sets may have sets within.
-fn translated(pattern: &str) -> String {
-    let mut out = String::with_capacity(pattern.len() + 16);
-    let mut rest = pattern;
-    let mut in_set = false;
-    while let Some(first) = rest.chars().next() {
-        let (length, text) = match first {
-            '\\' if rest.starts_with("\\Q") => {
-                let literal = rest[2..].split("\\E").next().unwrap_or_default();
-                out.push_str(&regex::escape(literal));
-                rest = &rest[2 + literal.len()..];
-                rest = rest.strip_prefix("\\E").unwrap_or(rest);
-                continue;
-            }
-            '\\' => {
-                let length = 1 + rest[1..].chars().next().map_or(0, char::len_utf8);
-                let text = match &rest[1..length] {
-                    "d" => "[0-9]",
-                    "D" => "[^0-9]",
-                    "s" => "[\\t\\n\\f\\r ]",
-                    "S" => "[^\\t\\n\\f\\r ]",
-                    "w" => "[0-9A-Za-z_]",
-                    "W" => "[^0-9A-Za-z_]",
-                    "b" if !in_set => "(?-u:\\b)",
-                    _ => &rest[..length],
-                };
-                (length, text)
-            }
-            '[' if !in_set => {
-                in_set = true;
-                // A closing bracket that comes first is one of the characters.
-                let length =
-                    ["[^]", "[]", "[^"].iter().find(|start| rest.starts_with(**start)).map_or(1, |start| start.len());
-                let text = match &rest[..length] {
-                    "[^]" => "[^\\]",
-                    "[]" => "[\\]",
-                    other => other,
-                };
-                (length, text)
-            }
-            '[' => match rest.starts_with("[:").then(|| rest.find(":]")).flatten() {
-                Some(end) => (end + 2, &rest[..end + 2]),
-                None => (1, "\\["),
-            },
-            ']' if in_set => {
-                in_set = false;
-                (1, "]")
-            }
-            '&' if in_set => (1, "\\&"),
-            '~' if in_set => (1, "\\~"),
-            other => (other.len_utf8(), &rest[..other.len_utf8()]),
-        };
-        out.push_str(text);
-        rest = &rest[length..];
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,6 +70,11 @@ mod tests {
             ("^\\Qa.b\\E$", "axb", false),
             ("\\bfoo\\b", "a foo b", true),
             ("a.c", "a\nc", false),
+            (r"^[\w-.]+$", "a-.", true),
+            ("^[+--]$", ",", true),
+            (r"^\${{.*}}a{,2}b{01}$", "${{x}}a{,2}b{01}", true),
+            (r"^\<\141\p{^Lu}\>$", "<ab>", true),
+            ("^(?P<1>a){2}(?<1>b){1,}$", "aab", true),
         ] {
             assert_eq!(compile(pattern).unwrap().is_match(text), matches, "{pattern}");
         }

@@ -22,7 +22,7 @@ pub struct Url {
 pub(super) fn find(name: &str) -> Option<Function> {
     Some(match name {
         "url" => |args| {
-            let parsed = Url::parse(text(args)?);
+            let parsed = Url::parse_parts(text(args)?);
             let failed = |error| Error::new(format!("URL parse error during conversion from string: {error}"));
             parsed.map(|url| Value::Url(Arc::new(url))).map_err(failed)
         },
@@ -64,18 +64,24 @@ fn url<'v>(args: &'v [Value]) -> Result<&'v Url, Error> {
 }
 
 impl Url {
-    /// Reads an absolute URL or an absolute path.
+    /// Reads the target of a request: an absolute URL or an absolute path, in which `#` starts no fragment.
     ///
     /// # Errors
     /// Go's words for what is wrong.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        // Kubernetes first checks it as the target of a request, in which `#` starts no fragment.
-        let (rest, fragment) = cut(text, '#');
-        let url = Self::read(text).and_then(|_| Self::read(rest)).map(|url| Self { fragment, ..url });
-        url.map_err(|error| format!("parse {}: {error}", quoted(text)))
+        Self::read(text, true).map_err(|error| format!("parse {}: {error}", quoted(text)))
     }
 
-    fn read(text: &str) -> Result<Self, String> {
+    /// Kubernetes checks a URL as the target of a request, and then reads it again for its parts.
+    fn parse_parts(text: &str) -> Result<Self, String> {
+        Self::parse(text)?;
+        let (rest, fragment) = cut(text, '#');
+        let url = Self::read(rest, false).map_err(|error| format!("parse {}: {error}", quoted(text)))?;
+        Ok(Self { fragment, ..url })
+    }
+
+    /// In the target of a request, `//` starts a host only after a scheme.
+    fn read(text: &str, is_target: bool) -> Result<Self, String> {
         if text.is_empty() {
             return Err("empty url".into());
         }
@@ -86,13 +92,17 @@ impl Url {
         let (rest, query) = cut(rest, '?');
         let mut url = Self { scheme, query, ..Self::default() };
         if !rest.starts_with('/') {
-            if url.scheme.is_empty() && rest != "*" {
+            if text == "*" {
+                url.path = text.into();
+            } else if url.scheme.is_empty() {
                 return Err("invalid URI for request".into());
             }
             return Ok(url);
         }
         url.path = rest.to_owned();
-        if let Some(rest) = rest.strip_prefix("//").filter(|_| !url.scheme.is_empty()) {
+        if let Some(rest) =
+            rest.strip_prefix("//").filter(|rest| !url.scheme.is_empty() || !is_target && !rest.starts_with('/'))
+        {
             let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
             url.path = path.to_owned();
             let (user, host) = match authority.rsplit_once('@') {
@@ -103,7 +113,7 @@ impl Url {
             if user.as_ref().is_some_and(|user| !user.chars().all(fine)) {
                 return Err("net/url: invalid userinfo".into());
             }
-            (url.user, url.host) = (user, checked_host(host)?);
+            (url.user, url.host) = (user, checked_host(host, &url.scheme)?);
         }
         unescaped(&url.path)?;
         Ok(url)
@@ -135,7 +145,7 @@ fn split_port(host: &str) -> (&str, &str) {
     host.split_at(colon)
 }
 
-fn checked_host(host: &str) -> Result<String, String> {
+fn checked_host(host: &str, scheme: &str) -> Result<String, String> {
     let (name, port) = split_port(host);
     if host.starts_with('[') && !name.ends_with(']') {
         return match host.rfind(']') {
@@ -145,6 +155,14 @@ fn checked_host(host: &str) -> Result<String, String> {
     }
     if !port.chars().skip(1).all(|c| c.is_ascii_digit()) {
         return Err(format!("invalid port {} after host", quoted(port)));
+    }
+    // The URLs of databases may list several hosts with their ports.
+    if let Some(colon) = name.find(':').filter(|_| !name.starts_with('[') && ["http", "https"].contains(&scheme)) {
+        return Err(format!("invalid port {} after host", quoted(&host[colon..])));
+    }
+    if name.split('%').skip(1).any(|code| code.starts_with(|digit: char| digit.is_digit(8)) && !code.starts_with("25"))
+    {
+        return Err("invalid URL escape: a host cannot have escaped ASCII characters".into());
     }
     let fine = |c: char| !c.is_ascii() || c.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:[]<>\"%".contains(c);
     if let Some(wrong) = host.chars().find(|c| !fine(*c)) {

@@ -164,7 +164,11 @@ fn drop_unused(spec: &mut Value, old: &Value) {
         let is_same = |key| check::same(at(spec, key), at(old_spec, key));
         // A client that knows only `clusterIP` clears the list with it.
         if is_same("clusterIP") || is_empty(spec, "clusterIP") && is_same("clusterIPs") {
-            ["clusterIP", "clusterIPs", "internalTrafficPolicy"].iter().for_each(|key| remove(spec, key));
+            ["clusterIP", "clusterIPs"].iter().for_each(|key| remove(spec, key));
+            // An invalid policy stays, to be refused.
+            if ["Cluster", "Local"].contains(&text(spec, "internalTrafficPolicy")) {
+                remove(spec, "internalTrafficPolicy");
+            }
         }
         drop_same(spec, "ipFamilies");
         drop_same(spec, "ipFamilyPolicy");
