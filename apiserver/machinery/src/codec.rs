@@ -56,9 +56,10 @@ impl Duplicates {
     }
 }
 
-/// The media type of a header's value, without its parameters.
+/// The media type of a header's value, without its parameters. The three types of objects come in lower case.
 pub fn media_type(content_type: &str) -> &str {
-    content_type.split(';').next().unwrap_or_default().trim()
+    let given = content_type.split(';').next().unwrap_or_default().trim();
+    [JSON, YAML, PROTOBUF].into_iter().find(|known| known.eq_ignore_ascii_case(given)).unwrap_or(given)
 }
 
 /// Decodes a body. `content_type` is the header's value (parameters allowed, empty means JSON); apiVersion
@@ -93,6 +94,8 @@ pub fn default_gvk(object: &mut Value, default: &GroupVersionKind) -> ApiResult<
     check_type_texts(object)?;
     if meta::api_version(object).is_empty() {
         object["apiVersion"] = default.api_version().into();
+    } else if meta::api_version(object) == "/v1" {
+        object["apiVersion"] = "v1".into();
     }
     if meta::kind(object).is_empty() {
         object["kind"] = default.kind.as_str().into();

@@ -83,7 +83,7 @@ impl DeleteOptions {
     /// 400 for a field of the wrong form, 422 for a value that it cannot have.
     pub fn from_value(body: &Value) -> ApiResult<Self> {
         let wrong = |what: &str| ApiStatus::bad_request(format!("invalid DeleteOptions: {what}"));
-        let text = |v: &Value| v.as_str().filter(|t| !t.is_empty()).map(str::to_owned);
+        let text = |v: &Value| v.as_str().map(str::to_owned);
         if !body.is_object() && !body.is_null() {
             return Err(wrong("not an object"));
         }

@@ -46,6 +46,7 @@ mod warnings;
 pub use all::all;
 pub use apiextensions::custom_resource::CustomResource;
 pub use apps::{deployment::Deployments, replica_set::ReplicaSets};
+pub use autoscaling::scale::SCALE;
 pub use coordination::lease::Leases;
 pub use core::component_status::{COMPONENT_STATUSES, INFO as COMPONENT_STATUS};
 pub use core::config_map::ConfigMaps;

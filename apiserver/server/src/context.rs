@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
-use http::{header, HeaderMap, Method};
+use http::{header, HeaderMap, HeaderValue, Method};
 use keelstone_access::User;
-use keelstone_machinery::status::ApiResult;
+use keelstone_machinery::{constants::FIELD_MANAGER_BYTES_MAX, status::ApiResult};
 use keelstone_registry::{ResourceStore, WriteRequest};
 
 use crate::{
@@ -17,9 +17,6 @@ use crate::{
     request_info::RequestInfo,
     respond::Style,
 };
-
-/// The longest field manager name that is made from a User-Agent, in characters.
-const MANAGER_CHARS_MAX: usize = 128;
 
 /// One request without its body.
 pub struct Context {
@@ -92,12 +89,7 @@ impl Context {
     pub fn write_request(&self) -> ApiResult<WriteRequest> {
         options::check(self)?;
         let manager = match self.query.get("fieldManager") {
-            "" => {
-                let agent = self.header(header::USER_AGENT);
-                let name = agent.split('/').next().unwrap_or_default();
-                let name = if name.is_empty() { "unknown" } else { name };
-                name.chars().filter(|c| !c.is_control()).take(MANAGER_CHARS_MAX).collect()
-            }
+            "" => manager_of(self.headers.get(header::USER_AGENT).map_or(&[], HeaderValue::as_bytes)),
             manager => manager.to_owned(),
         };
         Ok(WriteRequest {
@@ -112,4 +104,23 @@ impl Context {
 /// A header as text; empty if it is not there or not text.
 pub fn text_of(headers: &HeaderMap, name: header::HeaderName) -> &str {
     headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default()
+}
+
+/// The field manager of a request that names none: the product in its User-Agent.
+fn manager_of(agent: &[u8]) -> String {
+    let agent = String::from_utf8_lossy(agent).replace(char::is_control, "");
+    let name = agent.split('/').next().filter(|name| !name.is_empty()).unwrap_or("unknown");
+    name.char_indices().take_while(|(at, c)| at + c.len_utf8() <= FIELD_MANAGER_BYTES_MAX).map(|(_, c)| c).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_agent_is_cut_between_characters() {
+        let longest = "é".repeat(FIELD_MANAGER_BYTES_MAX / 2);
+        assert_eq!(manager_of(format!("{longest}/1").as_bytes()), longest);
+        assert_eq!(manager_of(format!("a{longest}").as_bytes()).len(), FIELD_MANAGER_BYTES_MAX - 1);
+    }
 }

@@ -53,7 +53,8 @@ pub fn clauses(accept: &str) -> Vec<Clause<'_>> {
             (quality > 0.0).then_some(Clause { media_type, parameters, quality })
         })
         .collect();
-    clauses.sort_by(|a, b| b.quality.total_cmp(&a.quality));
+    let wildcards = |clause: &Clause<'_>| clause.media_type.matches('*').count();
+    clauses.sort_by(|a, b| b.quality.total_cmp(&a.quality).then_with(|| wildcards(a).cmp(&wildcards(b))));
     clauses
 }
 

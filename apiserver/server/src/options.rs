@@ -1,4 +1,4 @@
-//! The options of writes that are in the query: CreateOptions, UpdateOptions, PatchOptions, DeleteOptions.
+//! The options of writes that are in the query: CreateOptions, UpdateOptions and PatchOptions.
 
 use keelstone_machinery::{
     constants::FIELD_MANAGER_BYTES_MAX,
@@ -15,7 +15,7 @@ const VALIDATIONS: [&str; 4] = ["", "Ignore", "Strict", "Warn"];
 
 /// `dryRun`: the request changes nothing. [`check`] knows no other value than `All`.
 pub fn is_dry_run(query: &Query) -> bool {
-    query.all("dryRun").any(|value| !value.is_empty())
+    query.find("dryRun").is_some()
 }
 
 /// `fieldValidation`, of which [`check`] knows all values.
@@ -30,7 +30,8 @@ pub fn check(context: &Context) -> ApiResult<()> {
         "create" => "CreateOptions",
         "update" => "UpdateOptions",
         "patch" => "PatchOptions",
-        _ => "DeleteOptions",
+        // The options of a deletion are checked together with its body.
+        _ => return Ok(()),
     };
     invalid_if_any(kind, wrong(&context.query))
 }
@@ -46,7 +47,7 @@ pub fn invalid_if_any(kind: &str, causes: Causes) -> ApiResult<()> {
 
 fn wrong(query: &Query) -> Causes {
     let mut causes = Causes::new();
-    let dry_runs: Vec<&str> = query.all("dryRun").filter(|value| !value.is_empty()).collect();
+    let dry_runs: Vec<&str> = query.all("dryRun").collect();
     if dry_runs.iter().any(|value| *value != "All") {
         causes.not_supported(&Path::new("dryRun"), json!(dry_runs), &["All"]);
     }
@@ -74,8 +75,8 @@ mod tests {
             causes.list().iter().map(|cause| cause.field.clone()).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(fields("dryRun=All&fieldManager=me&fieldValidation=Strict"), "");
-        assert!(is_dry_run(&Query::parse("dryRun=All")) && !is_dry_run(&Query::parse("dryRun=")));
-        assert_eq!(fields("dryRun=&fieldManager=&fieldValidation="), "");
+        assert!(is_dry_run(&Query::parse("dryRun=All")) && !is_dry_run(&Query::parse("")));
+        assert_eq!(fields("dryRun=&fieldManager=&fieldValidation="), "dryRun");
         assert_eq!(fields("dryRun=Some&fieldManager=a%0Ab&fieldValidation=No"), "dryRun fieldManager fieldValidation");
         assert_eq!(fields(&format!("fieldManager={}", "a".repeat(129))), "fieldManager");
     }

@@ -39,7 +39,7 @@ impl Query {
     /// 400 if the value is not a number.
     pub fn number(&self, key: &str) -> ApiResult<Option<i64>> {
         match self.find(key) {
-            None | Some("") => Ok(None),
+            None => Ok(None),
             Some(text) => text
                 .parse()
                 .map(Some)

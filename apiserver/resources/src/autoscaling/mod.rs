@@ -2,4 +2,5 @@
 
 pub mod horizontal_pod_autoscaler;
 mod metrics;
+pub mod scale;
 pub mod version_1;

@@ -65,6 +65,9 @@ impl Call<'_> {
 
     /// Asks admission about the options with which a client wants to be joined, which it may change.
     pub(super) async fn admit_connection(&self, options: &mut Value) -> ApiResult<()> {
+        if crate::options::is_dry_run(&self.context.query) {
+            return Err(ApiStatus::bad_request("dryRun is not supported"));
+        }
         let kind = self.store.info().subresource(&self.context.info.subresource).map_or("", |sub| sub.kind);
         (options["kind"], options["apiVersion"]) = (json!(kind), json!("v1"));
         Hook::new(self, false).connect(options).await

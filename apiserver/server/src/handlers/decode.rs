@@ -60,6 +60,13 @@ pub(super) fn object_of(
     }
     codec::check_gvk(&object, gvk)?;
     let warnings = schema.check_fields(&mut object, &decoded.duplicates, validation)?;
+    // An empty or misplaced body must not replace an object.
+    if context.info.verb == "update" && meta::name(&object).is_empty() {
+        return Err(ApiStatus::bad_request(format!(
+            "metadata.name must be provided: set it to {:?}",
+            context.info.name
+        )));
+    }
     Ok((object, warnings))
 }
 

@@ -7,9 +7,9 @@ use keelstone_machinery::{
     schema::{self, FieldValidation},
     status::{ApiResult, ApiStatus},
 };
-use keelstone_registry::{DeleteOptions, Propagation};
+use keelstone_registry::DeleteOptions;
 use keelstone_storage::UNSAFE_DELETE_OPTION;
-use serde_json::Value;
+use serde_json::json;
 
 use super::{hook::Hook, read::list_params, Call};
 use crate::{body::Body, context::Context, options, respond};
@@ -94,47 +94,41 @@ struct Deletion {
     pending_code: StatusCode,
 }
 
-/// DeleteOptions from the body (with or without a kind), or from the query.
+/// DeleteOptions from the body, with or without a kind. The query adds those that the body lacks.
 ///
 /// # Errors
-/// 400 for options that cannot be read.
+/// 400 for options that cannot be read, 422 for invalid ones.
 fn delete_options(context: &Context, body: &[u8]) -> ApiResult<Deletion> {
-    let mut cascades = context.query.find("orphanDependents").is_some() && !context.query.flag("orphanDependents");
-    let mut is_unsafe = context.query.flag(UNSAFE_DELETE_OPTION);
-    let mut options = if body.iter().all(u8::is_ascii_whitespace) {
-        DeleteOptions::default()
-    } else {
+    let (mut given, has_body) = (json!({}), !body.iter().all(u8::is_ascii_whitespace));
+    if has_body {
         let gvk = GroupVersionKind::new("meta.k8s.io", "v1", "DeleteOptions");
-        let mut decoded = codec::decode(context.header(header::CONTENT_TYPE), body, Some(&gvk))?;
+        given = codec::decode(context.header(header::CONTENT_TYPE), body, Some(&gvk))?.object;
         // Every group has this kind, and clients name their own.
-        if meta::kind(&decoded.object) != gvk.kind {
+        if meta::kind(&given) != gvk.kind {
             return Err(ApiStatus::bad_request("decoded object cannot be converted to DeleteOptions"));
         }
-        schema::check_fields(&gvk, &mut decoded.object, &[], FieldValidation::Ignore)?;
-        is_unsafe |= decoded.object[UNSAFE_DELETE_OPTION] == true;
-        cascades |= decoded.object["orphanDependents"] == false;
-        DeleteOptions::from_value(&decoded.object)?
-    };
+        schema::check_fields(&gvk, &mut given, &[], FieldValidation::Ignore)?;
+    }
     let query = &context.query;
-    if options.grace_period_s.is_none() {
-        options.grace_period_s = query.number("gracePeriodSeconds")?;
+    if given["gracePeriodSeconds"].is_null() {
+        given["gracePeriodSeconds"] = query.number("gracePeriodSeconds")?.into();
     }
-    if options.propagation_policy.is_none() {
-        options.propagation_policy = match (query.get("propagationPolicy"), query.find("orphanDependents")) {
-            ("", None) => None,
-            ("", Some(_)) if query.flag("orphanDependents") => Some(Propagation::Orphan),
-            ("", Some(_)) => Some(Propagation::Background),
-            (policy, _) => Some(Propagation::parse(policy)?),
-        };
+    if given["propagationPolicy"].is_null() && given["orphanDependents"].is_null() {
+        given["propagationPolicy"] = query.find("propagationPolicy").into();
+        given["orphanDependents"] = query.find("orphanDependents").map(|_| query.flag("orphanDependents")).into();
     }
-    options.dry_run |= options::is_dry_run(query);
-    Ok(Deletion { options, is_unsafe, pending_code: if cascades { StatusCode::ACCEPTED } else { StatusCode::OK } })
-}
-
-/// Reads the deleteOptions inside an Eviction.
-///
-/// # Errors
-/// 400 for options that cannot be read.
-pub(super) fn eviction_options(options: &Value) -> ApiResult<DeleteOptions> {
-    DeleteOptions::from_value(options)
+    // When client-go deletes a collection, the version in the query is that of the list.
+    if given["preconditions"].is_null() && !(has_body && context.info.name.is_empty()) {
+        for name in ["uid", "resourceVersion"] {
+            given["preconditions"][name] = query.find(name).filter(|value| !value.is_empty()).into();
+        }
+    }
+    if options::is_dry_run(query) {
+        given["dryRun"] = query.all("dryRun").collect();
+    }
+    Ok(Deletion {
+        options: DeleteOptions::from_value(&given)?,
+        is_unsafe: given[UNSAFE_DELETE_OPTION] == true || query.flag(UNSAFE_DELETE_OPTION),
+        pending_code: if given["orphanDependents"] == false { StatusCode::ACCEPTED } else { StatusCode::OK },
+    })
 }

@@ -3,7 +3,7 @@ use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::GroupKind,
-    percent,
+    meta, percent,
     status::{ApiResult, ApiStatus},
 };
 
@@ -50,6 +50,9 @@ fn wrong_options(query: &Query) -> ApiResult<Causes> {
     let mut causes = Causes::new();
     let [tail, limit, seconds] = ["tailLines", "limitBytes", "sinceSeconds"].map(|name| query.number(name));
     let (tail, limit, seconds) = (tail?, limit?, seconds?);
+    if let Some(time) = query.find("sinceTime").filter(|time| !time.is_empty() && meta::parse_rfc3339(time).is_none()) {
+        return Err(ApiStatus::bad_request(format!("sinceTime {time:?} is not a time in the format of RFC 3339")));
+    }
     if let Some(lines) = tail.filter(|lines| *lines < 0) {
         causes.invalid(&Path::new("tailLines"), lines, "must be greater than or equal to 0");
     }
@@ -59,7 +62,7 @@ fn wrong_options(query: &Query) -> ApiResult<Causes> {
         }
     }
     if seconds.is_some() && query.find("sinceTime").is_some() {
-        causes.forbidden(&Path::root(), "at most one of `sinceTime` or `sinceSeconds` may be specified");
+        causes.forbidden(&Path::new("[]"), "at most one of `sinceTime` or `sinceSeconds` may be specified");
     }
     if query.find("stream").is_some() {
         causes.forbidden(&Path::new("stream"), "may not be specified");

@@ -104,7 +104,10 @@ pub async fn answer_from(
 
 /// A Binding that is sent to `bindings` instead of its pod.
 async fn bind(state: &Arc<State>, context: &Context, body: Body) -> ApiResult<Response<Body>> {
-    if context.info.verb != "create" || !context.info.name.is_empty() || context.info.namespace.is_empty() {
+    if !context.info.name.is_empty() {
+        return Err(ApiStatus::no_such_path());
+    }
+    if context.info.verb != "create" || context.info.namespace.is_empty() {
         return Err(ApiStatus::method_not_allowed());
     }
     let store = state.registry.get("", "v1", "pods").ok_or_else(ApiStatus::no_such_path)?;
@@ -204,16 +207,28 @@ impl Call<'_> {
 
     /// One object in the form that the client wants.
     pub fn one(&self, code: StatusCode, object: &keelstone_storage::StoredObject) -> ApiResult<Response<Body>> {
+        match self.context.negotiate(true)? {
+            (style, Form::Object) => Ok(respond::stored(code, object, style)),
+            _ => self.one_of(&**self.store.resource(), code, object.tree()),
+        }
+    }
+
+    fn one_of(
+        &self,
+        kind: &dyn keelstone_registry::Resource,
+        code: StatusCode,
+        object: Arc<serde_json::Value>,
+    ) -> ApiResult<Response<Body>> {
         let (style, form) = self.context.negotiate(true)?;
         Ok(match form {
-            Form::Object => respond::stored(code, object, style),
-            Form::Partial => respond::object(code, &table::partial(&object.tree()), style),
+            Form::Object => respond::object(code, &object, style),
+            Form::Partial => respond::object(code, &table::partial(&object), style),
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
-                let metadata = serde_json::json!({"resourceVersion": object.revision().to_string()});
-                let objects = std::iter::once(object.tree());
+                let metadata = serde_json::json!({"resourceVersion": object["metadata"]["resourceVersion"]});
+                let objects = std::iter::once(object);
                 let now = self.context.now_unix_s;
-                let table = table::table(&**self.store.resource(), objects, metadata, include, true, now);
+                let table = table::table(kind, objects, metadata, include, true, now);
                 respond::object(code, &table, style)
             }
         })

@@ -15,7 +15,7 @@ use keelstone_resources::{binding, budget, eviction};
 use keelstone_storage::{Outcome, Preconditions, StoredObject, Update, Verdict};
 use serde_json::{json, Value};
 
-use super::{decode, delete::eviction_options, hook::Hook, Call};
+use super::{decode, hook::Hook, Call};
 use crate::{body::Body, respond};
 
 /// A change of a pod that is decided on its current state.
@@ -111,11 +111,11 @@ impl Call<'_> {
         let body = self.read_body(body).await?;
         let gvk = GroupVersionKind::new("policy", "v1", "Eviction");
         let (mut body, warnings) = decode::object_of(self.context, &body, &gvk.into(), Some("policy/v1beta1"))?;
-        request.dry_run |= eviction_options(&body["deleteOptions"])?.dry_run;
+        request.dry_run |= DeleteOptions::from_value(&body["deleteOptions"])?.dry_run;
         let hook = Hook::new(self, request.dry_run);
         hook.mutate(Operation::Create, &mut body, None).await?;
         self.warn(warnings);
-        let mut options = eviction_options(eviction::validate(&body, self.name())?)?;
+        let mut options = DeleteOptions::from_value(eviction::validate(&body, self.name())?)?;
         hook.validate(Operation::Create, Some(&body), None).await?;
         let free = self.spend_budget(request.dry_run).await?;
         let (now, was_marked) = (self.context.now_unix_s, AtomicBool::new(false));

@@ -19,6 +19,9 @@ impl Call<'_> {
     pub(super) async fn get(&self) -> ApiResult<Response<Body>> {
         // A form that cannot be made is refused before the store is asked.
         self.context.negotiate(true)?;
+        if self.context.query.flag("export") {
+            return Err(ApiStatus::bad_request("the parameter export is no longer supported: remove it"));
+        }
         let version = self.context.query.get("resourceVersion");
         let object = match self.old_revision(version) {
             Some(revision) => self.get_old(revision).await?,
@@ -103,18 +106,10 @@ impl Call<'_> {
 /// The parameters of a list or watch.
 ///
 /// # Errors
-/// 400 for text that is no number or boolean.
+/// 400 for text that is no number.
 pub(super) fn list_params(context: &Context) -> ApiResult<ListParams> {
     let query = &context.query;
     let text = |key: &str| query.get(key).to_owned();
-    let send_initial_events = match query.find("sendInitialEvents") {
-        None | Some("") => None,
-        Some("true" | "1") => Some(true),
-        Some("false" | "0") => Some(false),
-        Some(other) => {
-            return Err(ApiStatus::bad_request(format!("sendInitialEvents: {other:?} is not a boolean")));
-        }
-    };
     let timeout = query.number("timeoutSeconds")?.filter(|s| *s > 0);
     Ok(ListParams {
         label_selector: text("labelSelector"),
@@ -124,7 +119,7 @@ pub(super) fn list_params(context: &Context) -> ApiResult<ListParams> {
         limit: query.number("limit")?.unwrap_or(0),
         continue_token: text("continue"),
         allow_watch_bookmarks: query.flag("allowWatchBookmarks"),
-        send_initial_events,
+        send_initial_events: query.find("sendInitialEvents").map(|_| query.flag("sendInitialEvents")),
         timeout: timeout.and_then(|s| u64::try_from(s).ok()).map(Duration::from_secs),
     })
 }

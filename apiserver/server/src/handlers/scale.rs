@@ -1,19 +1,20 @@
 use http::{Response, StatusCode};
 use keelstone_machinery::{gvk::GroupVersionKind, status::ApiResult};
 use keelstone_registry::PatchRequest;
+use keelstone_resources::SCALE;
 use serde_json::Value;
 
 use super::{decode, hook::Hook, patch::Patch, Call};
-use crate::{body::Body, respond};
+use crate::body::Body;
 
 impl Call<'_> {
     pub(super) async fn scale(&self, body: Body) -> ApiResult<Response<Body>> {
-        let (style, _) = self.context.negotiate(false)?;
+        self.context.negotiate(true)?;
         let schema = GroupVersionKind::new("autoscaling", "v1", "Scale").into();
         let (namespace, name) = (self.namespace(), self.name());
         if self.context.info.verb == "get" {
             let scale = self.store.get_scale(namespace, name).await?;
-            return Ok(respond::object(StatusCode::OK, &scale, style));
+            return self.one_of(SCALE, StatusCode::OK, scale.into());
         }
         let request = self.context.write_request()?;
         let body = self.read_body(body).await?;
@@ -32,6 +33,6 @@ impl Call<'_> {
             (self.store.update_scale(&request, namespace, name, &change, &hook).await, patch.warnings())
         };
         self.warn(warnings);
-        Ok(respond::object(StatusCode::OK, &outcome?, style))
+        self.one_of(SCALE, StatusCode::OK, outcome?.into())
     }
 }
