@@ -83,36 +83,48 @@ pub fn is_reserved_for(volume: &PersistentVolume, claim: &PersistentVolumeClaim)
         && (uid.is_empty() || uid == claim.uid())
 }
 
-/// The volume has what the claim asks for, whichever claim it is kept for.
+/// The volume has what the claim asks for, whichever claim it is kept for. A selector does not apply to a named volume.
 pub fn serves(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
-    let (Some(has), Some(wants)) = (&volume.spec, &claim.spec) else { return false };
-    let mode = |mode: &Option<String>| mode.as_deref().unwrap_or("Filesystem") == "Block";
-    let modes = has.access_modes.as_deref().unwrap_or_default();
-    let selector = wants.selector.as_ref().map(|selector| {
+    let selector = claim.spec.as_ref().and_then(|spec| spec.selector.as_ref()).filter(|_| volume_of(claim).is_empty());
+    let selector = selector.map(|selector| {
         let selector = serde_json::to_value(selector).unwrap_or_default();
         LabelSelector::from_value(&selector).unwrap_or_else(|_| LabelSelector::nothing())
     });
     class_of_volume(volume) == class_of(claim)
+        && can_hold(volume, claim)
+        && selector.is_none_or(|selector| selector.matches_by(|key| volume.label(key)))
+}
+
+/// What even a reserved volume must have. A pod that used a file system as a raw device would destroy it.
+fn can_hold(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
+    let (Some(has), Some(wants)) = (&volume.spec, &claim.spec) else { return false };
+    let mode = |mode: &Option<String>| mode.as_deref().unwrap_or("Filesystem") == "Block";
+    let modes = has.access_modes.as_deref().unwrap_or_default();
+    !volume.is_terminating()
         && mode(&has.volume_mode) == mode(&wants.volume_mode)
         && wants.access_modes.iter().flatten().all(|mode| modes.contains(mode))
         && has.volume_attributes_class_name.as_deref().unwrap_or_default()
             == wants.volume_attributes_class_name.as_deref().unwrap_or_default()
         && capacity(volume) >= wanted(claim)
-        && selector.is_none_or(|selector| {
-            selector.matches_by(|key| volume.metadata.labels.as_ref()?.get(key).map(String::as_str))
-        })
 }
 
-/// The volume that suits a claim best: the one that is kept for it, or else the smallest free one.
+/// The volume that suits a claim best: the one that is kept for it, or else the smallest of the free ones with the fewest
+/// access modes.
 pub fn best<'a>(
     claim: &PersistentVolumeClaim,
     volumes: impl Iterator<Item = &'a Arc<PersistentVolume>>,
 ) -> Option<&'a Arc<PersistentVolume>> {
-    let suits = |volume: &&Arc<PersistentVolume>| {
-        let is_free = volume.spec.as_ref().is_some_and(|spec| spec.claim_ref.is_none()) && !volume.is_terminating();
-        is_reserved_for(volume, claim) || is_free && serves(volume, claim)
+    let suits = |volume: &&Arc<PersistentVolume>| match volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref()) {
+        None => serves(volume, claim),
+        // With the UID, the binding has already begun.
+        Some(kept) => {
+            is_reserved_for(volume, claim) && (kept.uid.as_deref() == Some(claim.uid()) || can_hold(volume, claim))
+        }
     };
-    volumes.filter(suits).min_by_key(|volume| (!is_reserved_for(volume, claim), capacity(volume), volume.name()))
+    let modes = |volume: &PersistentVolume| volume.spec.as_ref()?.access_modes.as_ref().map(Vec::len);
+    volumes
+        .filter(suits)
+        .min_by_key(|volume| (!is_reserved_for(volume, claim), modes(volume), capacity(volume), volume.name()))
 }
 
 pub fn capacity(volume: &PersistentVolume) -> Option<Quantity> {
@@ -168,7 +180,11 @@ mod tests {
         assert_eq!(chosen(&claim(json!({"accessModes": ["ReadWriteMany"]})), &all), "");
         assert_eq!(chosen(&claim(json!({"selector": {"matchLabels": {"disk": "large"}}})), &all), "large");
         assert_eq!(chosen(&claim(json!({"volumeMode": "Block"})), &all), "block");
-        all.push(volume("kept", "1Gi", json!({"claimRef": {"namespace": "x", "name": "data"}})));
+        all.push(volume("single", "20Gi", json!({"accessModes": ["ReadWriteOnce"]})));
+        all.push(volume("too small", "1Gi", json!({"claimRef": {"namespace": "x", "name": "data"}})));
+        assert_eq!(chosen(&claim(json!({})), &all), "single");
+        all.push(volume("kept", "30Gi", json!({"claimRef": {"namespace": "x", "name": "data"}})));
+        assert_eq!(chosen(&claim(json!({"volumeMode": "Block"})), &all), "block");
         assert_eq!(chosen(&claim(json!({})), &all), "kept");
     }
 
