@@ -172,19 +172,20 @@ fn address_types(service: &Service) -> Vec<&'static str> {
 fn endpoint(service: &Service, pod: &Pod, address: String, zone: &impl Fn(&str) -> Option<String>) -> Endpoint {
     let serving = pods::is_ready(pod);
     let terminating = pod.is_terminating();
+    let ready = endpoints::publishes_not_ready(service) || (serving && !terminating);
     let node = pods::node_name(pod);
     let zone = zone(node);
     Endpoint {
         addresses: vec![address],
         conditions: Some(EndpointConditions {
-            ready: Some(endpoints::publishes_not_ready(service) || (serving && !terminating)),
+            ready: Some(ready),
             serving: Some(serving),
             terminating: Some(terminating),
         }),
         hostname: endpoints::hostname(pod, service),
         node_name: (!node.is_empty()).then(|| node.to_owned()),
         target_ref: Some(endpoints::reference(pod)),
-        hints: hints(service, node, zone.as_deref()),
+        hints: hints(service, node, zone.as_deref()).filter(|_| ready),
         zone,
         ..Endpoint::default()
     }

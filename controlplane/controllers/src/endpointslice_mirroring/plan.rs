@@ -71,8 +71,8 @@ fn wanted(endpoints: &Endpoints) -> (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>
     let (mut wanted, mut invalid): (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) = (BTreeMap::new(), 0);
     for subset in endpoints.subsets.iter().flatten() {
         let mut by_family: BTreeMap<&str, BTreeMap<IpAddr, Endpoint>> = BTreeMap::new();
-        // An address that is in both lists is ready.
-        for (ready, addresses) in [(false, &subset.not_ready_addresses), (true, &subset.addresses)] {
+        // An address that is in both lists is not ready.
+        for (ready, addresses) in [(true, &subset.addresses), (false, &subset.not_ready_addresses)] {
             for address in addresses.iter().flatten() {
                 let Ok(ip) = address.ip.parse::<IpAddr>() else {
                     invalid += 1;
@@ -176,7 +176,7 @@ mod tests {
             let endpoints = endpoints.map(|e| format!("{}{}", e.addresses[0], if ready(e) { "" } else { "!" }));
             (slice.ports.as_ref().unwrap()[0].port.unwrap(), endpoints.collect::<Vec<_>>().join(" "))
         });
-        let expected = [(80, "10.0.0.1 10.0.0.2! 10.0.0.3"), (81, "10.0.0.1"), (80, "fd00::1")];
+        let expected = [(80, "10.0.0.1! 10.0.0.2! 10.0.0.3"), (81, "10.0.0.1"), (80, "fd00::1")];
         assert_eq!(shown.collect::<Vec<_>>(), expected.map(|(port, text)| (port, text.to_owned())));
         assert_eq!((invalid, beyond), (1, 0));
         assert_eq!(made.create[0].metadata.annotations.as_ref().unwrap().len(), 1);

@@ -41,17 +41,22 @@ pub(super) fn charge(quota: &Value, group: &str, resource: &str, object: &Value)
 pub(super) fn plan_for_sum(quota: &Value, sum: &Amounts, released: &Amounts) -> Step {
     let hard = amounts::read(&quota["spec"]["hard"]);
     let nothing = Quantity::from_units(0);
-    let used: Amounts = hard.keys().map(|name| (name.clone(), sum.get(name).copied().unwrap_or(nothing))).collect();
+    let mut used: Amounts = hard.keys().map(|name| (name.clone(), sum.get(name).copied().unwrap_or(nothing))).collect();
     let before = amounts::read(&quota["status"]["used"]);
-    if amounts::read(&quota["status"]["hard"]) == hard && before == used {
+    let has_new_limits = amounts::read(&quota["status"]["hard"]) != hard;
+    if !has_new_limits && before == used {
         return Step::Keep;
     }
     let mut explained = used.clone();
     amounts::add(&mut explained, released.clone());
     let less = explained.iter().any(|(name, amount)| before.get(name).is_some_and(|before| before > amount));
+    // Admission enforces the limits in the status, so they must not wait for a busy quota to come to rest.
+    for (name, amount) in used.iter_mut().filter(|_| less && has_new_limits) {
+        *amount = before.get(name).map_or(*amount, |before| *before.max(amount));
+    }
     let shown = used.iter().map(|(name, amount)| (name.clone(), json!(amount.to_string())));
     let status = json!({"hard": quota["spec"]["hard"], "used": shown.collect::<serde_json::Map<_, _>>()});
-    if less {
+    if less && !has_new_limits {
         Step::WriteIfStill(status)
     } else {
         Step::Write(status)
@@ -86,5 +91,11 @@ mod tests {
             "one is on its way"
         );
         assert_eq!(plan(&quota(&status("3")), &secrets(2)), Step::WriteIfStill(status("2")));
+    }
+
+    #[test]
+    fn a_new_limit_does_not_wait_for_objects_that_are_on_their_way() {
+        let quota = json!({"spec": {"hard": {"pods": "1"}}, "status": {"hard": {"pods": "9"}, "used": {"pods": "2"}}});
+        assert_eq!(plan(&quota, &[]), Step::Write(json!({"hard": {"pods": "1"}, "used": {"pods": "2"}})));
     }
 }
