@@ -223,7 +223,7 @@ impl TokenIssuer {
             return Err(TokenError::NotYetValid);
         }
         let found = claims.aud.to_vec();
-        let common: Vec<String> = found.iter().filter(|a| audiences.contains(a)).cloned().collect();
+        let common: Vec<String> = audiences.iter().filter(|a| found.contains(a)).cloned().collect();
         if common.is_empty() {
             return Err(TokenError::Audience { found, wanted: audiences.to_vec() });
         }

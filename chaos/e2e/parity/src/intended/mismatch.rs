@@ -125,6 +125,16 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/metadata/finalizers"])
     }
 
+    pub(super) fn releases_in_dry_run(&self) -> bool {
+        let has = |step: &Step, word| format!("{} {}", step.line, step.body).to_lowercase().contains(word);
+        self.codes == (200, 200)
+            && has(self.step, "dryrun")
+            && self.ours["status"] == "Success"
+            && !meta::name(self.theirs).is_empty()
+            && meta::finalizers(self.theirs).is_empty()
+            && self.earlier.iter().any(|step| has(step, "orphan") || has(step, "foreground"))
+    }
+
     pub(super) fn owns_empty_lifecycle(&self) -> bool {
         self.differences.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none())
     }

@@ -44,6 +44,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
     (|m| m.omits_annotations(), "PartialObjectMetadata has the same annotations as the whole object."),
     (|m| m.follows_deletion_policy(), "Namespaces and CRDs follow the same propagation policies as other kinds."),
+    (|m| m.releases_in_dry_run(),
+        "A dry run of a deletion that removes the last finalizer gets the same response as the real one."),
     (|m| m.deletes_definitions(), "Deleting a collection of CRDs works like deleting each of them."),
     (|m| m.has_rule_within_scalar(), "A CEL rule is refused if a schema above it has `x-kubernetes-int-or-string`."),
     (|m| m.shares_only_selectable_fields(),
