@@ -62,6 +62,7 @@ fn wrong_options(query: &Query) -> ApiResult<Causes> {
         }
     }
     if seconds.is_some() && query.find("sinceTime").is_some() {
+        // This is how Kubernetes prints a path with an empty name.
         causes.forbidden(&Path::new("[]"), "at most one of `sinceTime` or `sinceSeconds` may be specified");
     }
     if query.find("stream").is_some() {
@@ -112,7 +113,8 @@ mod tests {
         assert_eq!(fields("tailLines=0&limitBytes=1&sinceSeconds=1"), "");
         assert_eq!(fields("tailLines=-1&limitBytes=0&sinceSeconds=0"), "tailLines limitBytes sinceSeconds");
         assert_eq!(fields("stream=Stdout"), "stream");
-        assert_eq!(wrong_options(&Query::parse("sinceSeconds=1&sinceTime=x")).unwrap().len(), 1);
+        assert_eq!(fields("sinceSeconds=1&sinceTime=2020-01-01T00:00:00Z"), "[]");
+        assert!(wrong_options(&Query::parse("sinceTime=x")).is_err());
         assert!(wrong_options(&Query::parse("tailLines=x")).is_err());
     }
 }

@@ -1,7 +1,6 @@
 //! The programs of the level `requests`. Their objects are plain; the options, headers, paths and users vary.
 //!
-//! Each topic is a file of [templates](super::template), in whose strings `@name@` stands for one of the `words` of
-//! that name.
+//! Each topic is a file of templates, in whose strings `@name@` stands for one of the `words` of that name.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
