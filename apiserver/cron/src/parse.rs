@@ -138,6 +138,7 @@ mod tests {
             "@every 1h30m",
             "@every 1.5s",
             "0 0 1 1 0/2",
+            "*-5 * * * *",
         ] {
             assert!(schedule(good).is_ok(), "{good}");
         }

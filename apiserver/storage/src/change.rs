@@ -44,8 +44,7 @@ impl Change {
     /// The event that a watcher of `prefix` with `predicate` sees: an object that enters its selector is ADDED, one
     /// that leaves it is DELETED.
     pub fn seen_by(&self, prefix: &str, predicate: &Predicate) -> Option<WatchEvent> {
-        let key = self.key();
-        if !key.starts_with(prefix) || predicate.key().is_some_and(|only| only != key) {
+        if !self.key().starts_with(prefix) {
             return None;
         }
         let new = self.new.as_ref().filter(|o| predicate.matches(o));

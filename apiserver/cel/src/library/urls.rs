@@ -160,11 +160,14 @@ fn checked_host(host: &str, scheme: &str) -> Result<String, String> {
     if let Some(colon) = name.find(':').filter(|_| !name.starts_with('[') && ["http", "https"].contains(&scheme)) {
         return Err(format!("invalid port {} after host", quoted(&host[colon..])));
     }
-    if name.split('%').skip(1).any(|code| code.starts_with(|digit: char| digit.is_digit(8)) && !code.starts_with("25"))
-    {
+    let fine = |c: char| !c.is_ascii() || c.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:[]<>\"%".contains(c);
+    let (address, zone) = name.split_once("%25").filter(|_| name.starts_with('[')).unwrap_or((name, ""));
+    if escapes(address).any(|c| c.is_ascii() && c != '%') {
         return Err("invalid URL escape: a host cannot have escaped ASCII characters".into());
     }
-    let fine = |c: char| !c.is_ascii() || c.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:[]<>\"%".contains(c);
+    if escapes(zone).any(|c| c != ' ' && !(c.is_ascii() && fine(c))) {
+        return Err("invalid URL escape: a zone can only escape a space or an ASCII character of a host name".into());
+    }
     if let Some(wrong) = host.chars().find(|c| !fine(*c)) {
         return Err(format!("invalid character {} in host name", quoted(&wrong.to_string())));
     }
@@ -173,6 +176,11 @@ fn checked_host(host: &str, scheme: &str) -> Result<String, String> {
         return Err("invalid IP-literal".into());
     }
     Ok(unescaped(name)? + port)
+}
+
+/// The bytes that a text has escaped.
+fn escapes(text: &str) -> impl Iterator<Item = char> + '_ {
+    text.split('%').skip(1).filter_map(|rest| u8::from_str_radix(rest.get(..2)?, 16).ok()).map(char::from)
 }
 
 /// A text without `%20` and the like.

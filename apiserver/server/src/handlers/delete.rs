@@ -123,7 +123,9 @@ fn delete_options(context: &Context, body: &[u8]) -> ApiResult<Deletion> {
             given["preconditions"][name] = query.find(name).filter(|value| !value.is_empty()).into();
         }
     }
-    if options::is_dry_run(query) {
+    if options::is_dry_run(query)
+        && (given["dryRun"].is_null() || given["dryRun"].as_array().is_some_and(Vec::is_empty))
+    {
         given["dryRun"] = query.all("dryRun").collect();
     }
     Ok(Deletion {

@@ -81,10 +81,9 @@ impl Webhooks {
         rounds.begin(object.as_deref());
         let mut changed = false;
         for (index, hook) in all.iter().enumerate() {
-            if !rounds.calls(&hook.id) {
-                continue;
-            }
-            let Some(view) = self.view_for(hook, input, object.as_deref(), old).await? else { continue };
+            // As in Kubernetes, a match condition can fail a request even if its webhook is not called again.
+            let view = self.view_for(hook, input, object.as_deref(), old).await?;
+            let Some(view) = view.filter(|_| rounds.calls(&hook.id)) else { continue };
             let key = format!("{MUTATION}round_{}_index_{index}", rounds.number());
             let answer = self.call(hook, input.request, &view, true).await;
             self.count(hook, input.request, &answer, true);
