@@ -69,18 +69,19 @@ pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, us
 /// The endpoints of each group by their address, and how many addresses are invalid.
 fn wanted(endpoints: &Endpoints) -> (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) {
     let (mut wanted, mut invalid): (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) = (BTreeMap::new(), 0);
-    for subset in endpoints.subsets.iter().flatten() {
+    // Addresses that are not ready come last, so they replace ready ones, also those of another subset.
+    for (ready, subset) in
+        [true, false].into_iter().flat_map(|ready| std::iter::repeat(ready).zip(endpoints.subsets.iter().flatten()))
+    {
         let mut by_family: BTreeMap<&str, BTreeMap<IpAddr, Endpoint>> = BTreeMap::new();
-        // An address that is in both lists is not ready.
-        for (ready, addresses) in [(true, &subset.addresses), (false, &subset.not_ready_addresses)] {
-            for address in addresses.iter().flatten() {
-                let Ok(ip) = address.ip.parse::<IpAddr>() else {
-                    invalid += 1;
-                    continue;
-                };
-                let family = if ip.is_ipv6() { "IPv6" } else { "IPv4" };
-                by_family.entry(family).or_default().insert(ip, endpoint(address, ip, ready));
-            }
+        let addresses = if ready { &subset.addresses } else { &subset.not_ready_addresses };
+        for address in addresses.iter().flatten() {
+            let Ok(ip) = address.ip.parse::<IpAddr>() else {
+                invalid += 1;
+                continue;
+            };
+            let family = if ip.is_ipv6() { "IPv6" } else { "IPv4" };
+            by_family.entry(family).or_default().insert(ip, endpoint(address, ip, ready));
         }
         for (address_type, found) in by_family {
             wanted.entry(Group { address_type, ports: ports(subset) }).or_default().extend(found);
@@ -166,7 +167,7 @@ mod tests {
         let port = |number: u16| json!([{"port": number}]);
         let both = endpoints(json!([
             {"addresses": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}, {"ip": "none"}], "notReadyAddresses": [{"ip": "10.0.0.2"}, {"ip": "10.0.0.1"}], "ports": port(80)},
-            {"addresses": [{"ip": "10.0.0.3"}], "ports": port(80)},
+            {"addresses": [{"ip": "10.0.0.3"}, {"ip": "10.0.0.2"}], "ports": port(80)},
             {"addresses": [{"ip": "10.0.0.1"}], "ports": port(81)},
         ]));
         let (made, invalid, beyond) = plan(&both, &[]);
