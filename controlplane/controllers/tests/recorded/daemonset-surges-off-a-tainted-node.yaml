@@ -75,8 +75,6 @@ state:
   - metadata:
       annotations:
         deprecated.daemonset.template.generation: '2'
-      labels:
-        poked: time
     status:
       currentNumberScheduled: 1
       desiredNumberScheduled: 1

@@ -84,7 +84,6 @@ state:
       labels:
         endpointslice.kubernetes.io/managed-by: endpointslice-controller.k8s.io
         kubernetes.io/service-name: w
-        poked: time
       owners:
       - blockOwnerDeletion: true
         controller: true
@@ -114,7 +113,6 @@ state:
   - metadata:
       labels:
         endpoints.kubernetes.io/managed-by: endpoint-controller
-        poked: time
   Node node0:
   - metadata:
       labels:

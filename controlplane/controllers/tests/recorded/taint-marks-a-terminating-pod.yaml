@@ -86,9 +86,7 @@ state:
     status:
       phase: Pending
   ReplicaSet w:
-  - metadata:
-      labels:
-        poked: time
+  - metadata: {}
     spec:
       replicas: 1
     status:

@@ -19,7 +19,8 @@ const CHECKS: [(&str, &str); 25] = [
     // These programs mostly wait, so shrinking one of them can take longer than running all of them.
     ("parity-admission", "parity LEVEL=admission FLAGS=--shrink=0 SEEDS_PARITY=@000..@999"),
     ("parity-requests", "parity LEVEL=requests FLAGS=--shrink=0 SEEDS_PARITY=@0000..@1999"),
-    ("parity-controllers", "parity LEVEL=controllers FLAGS=--shrink=0 SEEDS_PARITY=@0000..@1999"),
+    // About 2,000 of these are programs of workloads.
+    ("parity-controllers", "parity LEVEL=controllers FLAGS=--shrink=0 SEEDS_PARITY=@0000..@2999"),
     ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),
     ("containerd-2", "containerd-2"),
     ("sim", "sim"),

@@ -66,7 +66,8 @@ impl Clusters {
 
     async fn compare(&self, program: &Program, namespace: &str) -> ClientResult<Verdict<Program>> {
         let begin = |cluster| Run::begin(cluster, program, namespace);
-        let mut runs: [Run<'_>; 2] = try_join(begin(&self.ours), begin(&self.theirs)).await?.into();
+        let (ours, theirs) = try_join(begin(&self.ours), begin(&self.theirs)).await?;
+        let mut runs = [ours, theirs.with_pokes()];
         let mut taken = 0;
         let differences = loop {
             let compare = |[ours, theirs]: &mut [Run<'_>; 2]| {
@@ -125,11 +126,17 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
         Some(PAUSED)
     } else if theirs.has_unreported_rollout() && all(|one| one.ours == Some("True, under way".into())) {
         Some(RESUMED)
-    } else if has_missed_dependent(program, theirs) {
+    } else if has_missed_dependent(program, theirs) && all(is_further_deleted) {
         Some(LATE)
     } else {
         (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
     }
+}
+
+/// Whether the deletion of a Secret, or of its owner, has progressed further in our cluster.
+fn is_further_deleted(one: &Difference) -> bool {
+    let is_of_deletion = ["deletion", "finalizers", "owners"].iter().any(|word| one.at.contains(word));
+    one.at.starts_with("/Secret ") && (one.ours.is_none() || is_of_deletion)
 }
 
 /// The cases of [`LATE`].

@@ -6,10 +6,12 @@ use serde_json::{json, Value};
 pub(super) fn of_endpoints(object: &Value) -> Value {
     let mut all = Vec::new();
     for subset in items(&object["subsets"]) {
+        let ports =
+            subset["ports"].as_array().filter(|ports| !ports.is_empty()).map_or(&[Value::Null][..], Vec::as_slice);
         for (list, is_ready) in [("addresses", true), ("notReadyAddresses", false)] {
             for address in items(&subset[list]).map(with_target_name) {
                 let item = |port: &Value| json!({"address": address, "isReady": is_ready, "port": port});
-                all.extend(items(&subset["ports"]).map(item));
+                all.extend(ports.iter().map(item));
             }
         }
     }

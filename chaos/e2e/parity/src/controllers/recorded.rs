@@ -41,7 +41,7 @@ impl Recorded {
     /// # Errors
     /// If a request fails.
     pub async fn replay(&self, cluster: &Cluster, namespace: &str) -> ClientResult<Vec<Difference>> {
-        let mut runs = self.play(cluster, namespace).await?;
+        let mut runs = self.play(Run::begin(cluster, &self.program, namespace).await?).await?;
         Ok(rest(&mut runs, |[run]| alike::between(&run.state().to_value(), &self.state)).await)
     }
 
@@ -50,14 +50,14 @@ impl Recorded {
     /// # Errors
     /// If a request fails.
     pub async fn record(&mut self, cluster: &Cluster, namespace: &str) -> ClientResult<()> {
-        let mut runs = self.play(cluster, namespace).await?;
+        let mut runs = self.play(Run::begin(cluster, &self.program, namespace).await?.with_pokes()).await?;
         wait_out(&mut runs).await;
         self.state = runs[0].state().to_value();
         Ok(())
     }
 
-    async fn play<'a>(&'a self, cluster: &'a Cluster, namespace: &'a str) -> ClientResult<[Run<'a>; 1]> {
-        let mut runs = [Run::begin(cluster, &self.program, namespace).await?];
+    async fn play<'a>(&self, run: Run<'a>) -> ClientResult<[Run<'a>; 1]> {
+        let mut runs = [run];
         for index in 0..self.program.steps.len() {
             rest(&mut runs, |_| Vec::new()).await;
             runs[0].take(index).await?;

@@ -38,6 +38,7 @@ pub(super) struct Run<'a> {
     last_heartbeat: Option<Instant>,
     /// The status code with which the last step was refused.
     refusal: Option<u16>,
+    needs_pokes: bool,
 }
 
 impl<'a> Run<'a> {
@@ -45,7 +46,8 @@ impl<'a> Run<'a> {
     pub async fn begin(cluster: &'a Cluster, program: &'a Program, namespace: &'a str) -> ClientResult<Self> {
         let nodes = (0..program.nodes).map(|index| format!("{namespace}-node-{index}")).collect();
         let names = Names::new(namespace);
-        let run = Self { cluster, program, namespace, nodes, names, last_heartbeat: None, refusal: None };
+        let run =
+            Self { cluster, program, namespace, nodes, names, last_heartbeat: None, refusal: None, needs_pokes: false };
         cluster.api("Namespace", "").create(&json!({"metadata": {"name": namespace}}).into()).await?;
         match run.api("ServiceAccount").create(&json!({"metadata": {"name": "default"}}).into()).await {
             Err(error) if !error.is_already_exists() => return Err(error),
@@ -60,6 +62,11 @@ impl<'a> Run<'a> {
         }
         run.create(&program.workload).await?;
         Ok(run)
+    }
+
+    /// For Kubernetes' controllers, which miss some changes. Ours must notice them without help.
+    pub fn with_pokes(self) -> Self {
+        Self { needs_pokes: true, ..self }
     }
 
     /// Deletes the workload and the nodes, so that the controllers spend no more time on them.
@@ -132,8 +139,7 @@ impl<'a> Run<'a> {
                 let Some(node) = picked(state.objects("Node"), *pick) else { return Ok(()) };
                 merge(&self.cluster.api("Node", ""), meta::name(node), patch.clone()).await?;
                 // Kubernetes looks at a DaemonSet again only if the node needs a pod or must lose one.
-                sleep(CACHE_DELAY).await;
-                merge(&api, name, json!({"metadata": {"labels": {"poked": time.replace(':', "")}}})).await?;
+                self.poke(state, meta::kind(workload)).await?;
             }
             Step::Start => {
                 let waits = |pod: &&Value| pod["status"]["phase"] == "Pending" && !is_terminating(pod);
@@ -200,7 +206,7 @@ impl<'a> Run<'a> {
 
     /// Makes a controller look at its objects again.
     async fn poke(&self, state: &State, kind: &str) -> ClientResult<()> {
-        for object in state.objects(kind).filter(|object| !is_terminating(object)) {
+        for object in state.objects(kind).filter(|object| self.needs_pokes && !is_terminating(object)) {
             sleep(CACHE_DELAY).await;
             for value in [json!("true"), Value::Null] {
                 let patch = json!({"metadata": {"labels": {"poked": value}}});

@@ -128,7 +128,8 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn converts_without_metadata(&self) -> bool {
-        self.internal_error().contains("returned invalid metadata")
+        // A policy that needs another version reports the failure as a 403.
+        matches!(self.codes.1, 403 | 500) && text(&self.theirs["message"]).contains("returned invalid metadata")
     }
 
     pub(super) fn has_removed_version(&self) -> bool {

@@ -193,6 +193,12 @@ impl Mismatch<'_> {
         self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators
     }
 
+    pub(super) fn scales_below_zero(&self) -> bool {
+        self.has_mutators
+            && self.ours["details"]["kind"] == "Scale"
+            && all_causes(self.ours, |cause| text(&cause["message"]).starts_with("Invalid value: -"))
+    }
+
     pub(super) fn mutates_unfit_object(&self) -> bool {
         self.codes.0 < 500
             && self.codes.1 == 403
@@ -239,11 +245,12 @@ impl Mismatch<'_> {
             || owners.contains(":null}\"")
             || conditions.any(|one| text(&one["type"]).is_empty());
         // Kubernetes then also discards the entries that the client has sent.
-        let is_of_owners =
-            |cause: &Value| cause["field"] == "<nil>" || text(&cause["field"]).contains("managedFields[");
+        let has_no_field = |cause: &Value| cause["field"] == "<nil>";
+        let refuses_owners = !all_causes(self.ours, has_no_field)
+            && all_causes(self.ours, |cause| has_no_field(cause) || text(&cause["field"]).contains("managedFields["));
         (lacks_key || is_custom(self.theirs))
             && meta::managed_fields(self.theirs) == meta::managed_fields(self.before)
-            && (self.is_only_in(&[OWNERS]) || all_causes(self.ours, is_of_owners))
+            && (self.is_only_in(&[OWNERS]) || refuses_owners)
     }
 
     pub(super) fn counts_idle_update(&self) -> bool {

@@ -22,6 +22,7 @@ const OVERLOOKED: &[&str] = &[
     NO_500,
     WORDING,
     "Responses to reviews and token requests have no metadata.",
+    "`azureDisk.readOnly` and `fileKeyRef.optional` do not get the default `false`.",
     "A write that changes nothing causes no watch event.",
     "A pod that is deleted without a grace period causes one watch event.",
     "A write to `scale` has a time in `managedFields`, and does not split the entries of other managers.",
@@ -69,6 +70,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "A custom object with a stored list item that lacks its key can still be updated in its other fields."),
     (|m| m.has_malformed_revision(), "Obsolete annotations of workloads are neither checked nor removed."),
     (|m| m.conflicts_before_admission(), "A write with an outdated or missing `resourceVersion` is refused before admission."),
+    (|m| m.scales_below_zero(), "A Scale with a negative number is refused before admission."),
     (|m| m.mutates_unfit_object(),
         "A mutating policy also works on a Scale, an Eviction, another version of a built-in kind, and an object that \
          does not fit its schema."),

@@ -62,3 +62,19 @@ fn an_invalid_finalizer_in_a_status_does_not_explain_a_skipped_mutating_webhook(
     };
     assert!(is_denied_later("c") && !is_denied_later("a"));
 }
+
+#[test]
+fn discarded_managers_explain_only_a_refusal_of_managers() {
+    let custom = json!({"apiVersion": "g.example.com/v1", "kind": "Thing"});
+    let is_discarded = |field| is_intended("update", &custom, &invalid(field, "wrong"), &custom);
+    assert_eq!(["metadata.managedFields[0].operation", "<nil>", "spec"].map(is_discarded), [true, false, false]);
+}
+
+#[test]
+fn a_mistyped_kind_is_excused_only_where_the_write_discards_it() {
+    let theirs = json!({"code": 500, "message": "spec.a.kind: Invalid value: 1: must be a string"});
+    assert_eq!(
+        ["apply status", "update"].map(|title| is_intended(title, &Value::Null, &json!({}), &theirs)),
+        [true, false]
+    );
+}

@@ -7,8 +7,8 @@ use crate::{generate::pointers, text};
 
 /// API servers shorten the warnings of a response that has too many characters in them.
 const ZEROS_MAX: usize = 6;
-/// We drop an empty `lifecycle`, and Kubernetes' internal types fill the empty `rollingUpdate` of an invalid strategy.
-const UNCOMPARED: [&str; 2] = ["/lifecycle", "/rollingUpdate"];
+/// Intended differences, and the empty `rollingUpdate` of an invalid strategy, which Kubernetes' internal types fill.
+const UNCOMPARED: [&str; 4] = ["/lifecycle", "/azureDisk/readOnly", "/fileKeyRef/optional", "/rollingUpdate"];
 
 /// The response of the webhook whose URL ends with `name`. Some act only on objects with the label `tier: y`.
 pub(super) fn respond(name: &str, request: &Value) -> Value {
