@@ -16,8 +16,10 @@ pub const ENDPOINTS_ADDRESSES_MAX: usize = 1_000;
 pub const CONTROLLER_WORKERS: usize = 5;
 /// Requests under way at a time for one key.
 pub const REQUESTS_PER_KEY_MAX: usize = 16;
-/// How often a terminating namespace that is not yet empty is checked again.
+/// How often a terminating namespace that is not yet empty is checked again, at first.
 pub const NAMESPACE_RECHECK_MS: u64 = 1_000;
+/// The same for a namespace that has been terminating for a long time.
+pub(crate) const NAMESPACE_RECHECK_MAX: std::time::Duration = std::time::Duration::from_secs(30);
 /// A deleted namespace stays for at least this time: an API server whose cache is behind still creates objects in it.
 pub const NAMESPACE_STAYS_S: u64 = 5;
 /// How often the garbage collector asks which resources there are.

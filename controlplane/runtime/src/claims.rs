@@ -95,17 +95,29 @@ pub fn serves(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool 
         && selector.is_none_or(|selector| selector.matches_by(|key| volume.label(key)))
 }
 
-/// What even a reserved volume must have. A pod that used a file system as a raw device would destroy it.
+/// What a volume needs for a binding to begin, even if it is reserved.
 fn can_hold(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
     let (Some(has), Some(wants)) = (&volume.spec, &claim.spec) else { return false };
-    let mode = |mode: &Option<String>| mode.as_deref().unwrap_or("Filesystem") == "Block";
-    let modes = has.access_modes.as_deref().unwrap_or_default();
     !volume.is_terminating()
-        && mode(&has.volume_mode) == mode(&wants.volume_mode)
-        && wants.access_modes.iter().flatten().all(|mode| modes.contains(mode))
         && has.volume_attributes_class_name.as_deref().unwrap_or_default()
             == wants.volume_attributes_class_name.as_deref().unwrap_or_default()
+        && is_usable(volume, claim)
+}
+
+/// What a volume needs even if its binding has begun.
+fn is_usable(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
+    let (Some(has), Some(wants)) = (&volume.spec, &claim.spec) else { return false };
+    let modes = has.access_modes.as_deref().unwrap_or_default();
+    has_volume_mode(volume, claim)
+        && wants.access_modes.iter().flatten().all(|mode| modes.contains(mode))
         && capacity(volume) >= wanted(claim)
+}
+
+/// Whether both are block devices or both are file systems. A pod that used a file system as a device would destroy it.
+pub fn has_volume_mode(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
+    let has = volume.spec.as_ref().and_then(|spec| spec.volume_mode.as_deref());
+    let wants = claim.spec.as_ref().and_then(|spec| spec.volume_mode.as_deref());
+    (has == Some("Block")) == (wants == Some("Block"))
 }
 
 /// The volume that suits a claim best: the one that is kept for it, or else the smallest of the free ones with the fewest
@@ -116,10 +128,10 @@ pub fn best<'a>(
 ) -> Option<&'a Arc<PersistentVolume>> {
     let suits = |volume: &&Arc<PersistentVolume>| match volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref()) {
         None => serves(volume, claim),
+        Some(_) if !is_reserved_for(volume, claim) => false,
         // With the UID, the binding has already begun.
-        Some(kept) => {
-            is_reserved_for(volume, claim) && (kept.uid.as_deref() == Some(claim.uid()) || can_hold(volume, claim))
-        }
+        Some(kept) if kept.uid.as_deref() == Some(claim.uid()) => is_usable(volume, claim),
+        Some(_) => can_hold(volume, claim),
     };
     let modes = |volume: &PersistentVolume| volume.spec.as_ref()?.access_modes.as_ref().map(Vec::len);
     volumes

@@ -67,6 +67,8 @@ struct StoreSource<T, F> {
     own: bool,
     /// Changes within this time lead to one reconciliation.
     gathered: Duration,
+    /// Whether an update matters, given the old and the new object.
+    matters: fn(&T, &T) -> bool,
 }
 
 impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T, F> {
@@ -80,6 +82,7 @@ impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T
             loop {
                 match changes.next().await {
                     StoreEvent::Added(object) | StoreEvent::Deleted(object) => self.enqueue(&object, queue),
+                    StoreEvent::Updated { old, new } if !(self.matters)(&old, &new) => {}
                     StoreEvent::Updated { old, new } => {
                         self.enqueue(&old, queue);
                         self.enqueue(&new, queue);
@@ -195,6 +198,23 @@ impl Controller {
         self.source(store, keys, false, Duration::from_millis(GATHER_MS))
     }
 
+    /// [`Self::watch_mapped`], which ignores an update unless `matters(old, new)`.
+    pub fn watch_filtered<T: Object>(
+        mut self,
+        store: &Store<T>,
+        matters: fn(&T, &T) -> bool,
+        keys: impl Fn(&T) -> Vec<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.sources.push(Box::new(StoreSource {
+            store: store.clone(),
+            keys,
+            own: false,
+            gathered: Duration::ZERO,
+            matters,
+        }));
+        self
+    }
+
     fn source<T: Object>(
         mut self,
         store: &Store<T>,
@@ -202,7 +222,7 @@ impl Controller {
         own: bool,
         gathered: Duration,
     ) -> Self {
-        self.sources.push(Box::new(StoreSource { store: store.clone(), keys, own, gathered }));
+        self.sources.push(Box::new(StoreSource { store: store.clone(), keys, own, gathered, matters: |_, _| true }));
         self
     }
 

@@ -242,13 +242,23 @@ pub fn owners_of<T: Object + Resource>(
     owners: &Store<T>,
     selector: impl Fn(&T) -> LabelSelector,
 ) -> Vec<String> {
-    if let Some(owner) = ownership::controller_of(&pod.metadata) {
+    owners_by_metadata(&pod.metadata, owners, selector)
+}
+
+/// [`owners_of`] for any kind of dependent.
+pub(crate) fn owners_by_metadata<T: Object + Resource>(
+    metadata: &ObjectMeta,
+    owners: &Store<T>,
+    selector: impl Fn(&T) -> LabelSelector,
+) -> Vec<String> {
+    let namespace = metadata.namespace.as_deref().unwrap_or_default();
+    if let Some(owner) = ownership::controller_of(metadata) {
         let group = owner.api_version.split_once('/').map_or("", |(group, _)| group);
         let mine = owner.kind == T::KIND && group == T::GROUP;
-        return mine.then(|| format!("{}/{}", pod.namespace(), owner.name)).into_iter().collect();
+        return mine.then(|| format!("{namespace}/{}", owner.name)).into_iter().collect();
     }
-    let matches = |owner: &T| selector::matches(&selector(owner), pod.metadata.labels.as_ref());
-    owners.list_in(pod.namespace()).iter().filter(|owner| matches(owner)).map(|owner| owner.key()).collect()
+    let matches = |owner: &T| selector::matches(&selector(owner), metadata.labels.as_ref());
+    owners.list_in(namespace).iter().filter(|owner| matches(owner)).map(|owner| owner.key()).collect()
 }
 
 /// A pod made from an owner's template. It is named by the server, unless the caller names it.

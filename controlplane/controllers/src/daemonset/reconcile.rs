@@ -24,7 +24,7 @@ use crate::{
     common::{
         clock,
         history::{self, History, REVISION_LABEL},
-        owned_pods::{owners_of, OwnedPods},
+        owned_pods::{owners_by_metadata, owners_of, OwnedPods},
         pods::{node_name, phase},
         selector,
     },
@@ -49,13 +49,15 @@ impl DaemonSetController {
         let pods = OwnedPods::new(&client, informers, "daemonset-controller");
         let (env, all) = (client.env().clone(), pods.store().clone());
         let history = History::new(&client, informers);
-        let revisions = history.store().clone();
+        let (revisions, of_revision) = (history.store().clone(), sets.clone());
         let (of_pod, of_node) = (sets.clone(), sets.clone());
         let this = Self { client, sets: sets.clone(), nodes: nodes.clone(), pods, history, failed: Mutex::default() };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&sets)
-            .reads(&revisions)
+            .watch_mapped(&revisions, move |one| {
+                owners_by_metadata(&one.metadata, &of_revision, |set| selector::of(&set.spec.selector))
+            })
             .watch_mapped(&all, move |pod| owners_of(pod, &of_pod, |set| selector::of(&set.spec.selector)))
             .watch_mapped(&nodes, move |_: &Node| of_node.keys())
     }

@@ -12,11 +12,11 @@ use keelstone_runtime::{
 };
 
 use super::{
-    plan::{self, Plan, MANAGED_BY_LABEL, MANAGER, SERVICE_LABEL},
+    plan::{self, Plan, MANAGED_BY_LABEL, MANAGER, SERVICE_LABEL, ZONE_LABEL},
     topology,
 };
 use crate::{
-    common::{endpoints, selector, unreachable},
+    common::{endpoints, pods::BY_NODE, selector, unreachable},
     constants::{CONTROLLER_WORKERS, TOPOLOGY_RECHECK_S},
 };
 
@@ -55,11 +55,18 @@ impl EndpointSliceController {
             let services = services.clone();
             move |pod: &Pod| endpoints::services_of(pod, &services)
         };
+        let of_zone = {
+            let (pods, of_pod) = (pods.clone(), of_pod.clone());
+            move |node: &Node| match node.label(ZONE_LABEL) {
+                Some(_) => pods.by_index(BY_NODE, node.name()).iter().flat_map(|pod| of_pod(pod)).collect(),
+                None => Vec::new(),
+            }
+        };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&services)
             .watch_gathered(&pods, of_pod)
-            // A new leader also waits for the nodes, because without them it would take zones and hints away.
+            .watch_filtered(&nodes, |old, new| old.label(ZONE_LABEL) != new.label(ZONE_LABEL), of_zone)
             .watch_mapped(&nodes, unreachable::services_on(&pods, &services))
             .watch_mapped(&slices, |slice: &EndpointSlice| service_of(slice).into_iter().collect())
     }

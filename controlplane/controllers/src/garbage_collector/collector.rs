@@ -251,7 +251,10 @@ impl Collector {
             dependent.owners().iter().any(|owner| owner.uid == object.uid() && owner.block_owner_deletion == Some(true))
         };
         let dependents = self.graph.dependents(object);
-        dependents.iter().for_each(|(kind, dependent)| self.enqueue(kind, dependent));
+        // Terminating objects that own one another would queue one another without end.
+        for (kind, dependent) in dependents.iter().filter(|(_, dependent)| !dependent.is_terminating()) {
+            self.enqueue(kind, dependent);
+        }
         if dependents.iter().any(|(_, dependent)| blocks(dependent)) {
             // The end of each of them brings this object back here.
             return Ok(());

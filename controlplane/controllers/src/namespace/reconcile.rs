@@ -20,7 +20,9 @@ use crate::{
         clock,
         discovery::{self, Served, ServedResource},
     },
-    constants::{CONTROLLER_WORKERS, NAMESPACE_RECHECK_MS, NAMESPACE_STAYS_S, REQUESTS_PER_KEY_MAX},
+    constants::{
+        CONTROLLER_WORKERS, NAMESPACE_RECHECK_MAX, NAMESPACE_RECHECK_MS, NAMESPACE_STAYS_S, REQUESTS_PER_KEY_MAX,
+    },
 };
 
 /// Empties namespaces that are being deleted.
@@ -44,17 +46,16 @@ impl NamespaceController {
         self.deleted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The time for which objects may still arrive in a deleted namespace. It counts from this leader's first
-    /// reconcile, so that the clock of another master does not matter.
-    fn stays_for(&self, namespace: &Namespace) -> Duration {
+    /// The time since a namespace's deletion. It counts from this leader's first reconcile, so that the clock of another
+    /// master does not matter.
+    fn deleted_for(&self, namespace: &Namespace) -> Duration {
         let now = self.client.env().now();
-        let whole = Duration::from_secs(NAMESPACE_STAYS_S);
         let mut deleted = self.deleted();
         if let Some((_, since)) = deleted.get(namespace.name()).filter(|(uid, _)| uid == namespace.uid()) {
-            return (clock::counted_from(&self.client, *since) + whole).saturating_duration_since(now);
+            return now.saturating_duration_since(clock::counted_from(&self.client, *since));
         }
         deleted.insert(namespace.name().to_owned(), (namespace.uid().to_owned(), now));
-        whole
+        Duration::ZERO
     }
 
     /// Deletes everything that may be deleted by now, and says what is left.
@@ -142,8 +143,9 @@ impl Reconciler for NamespaceController {
             namespace.status.get_or_insert_default().phase = Some("Terminating".to_owned());
             namespace = api.update_status(&namespace).await?;
         }
+        let age = self.deleted_for(&namespace);
         // Only a pass that begins after the wait has seen all objects.
-        let wait = self.stays_for(&namespace);
+        let wait = Duration::from_secs(NAMESPACE_STAYS_S).saturating_sub(age);
         let served = discovery::served(&self.client).await?;
         let outcome = self.empty(key, &served).await?;
         let status = plan::status(namespace.status.as_ref(), &outcome, clock::now(self.client.env()));
@@ -157,7 +159,10 @@ impl Reconciler for NamespaceController {
             }
         }
         if !outcome.is_empty() {
-            return Ok(Action::Requeue(Duration::from_millis(NAMESPACE_RECHECK_MS)));
+            // Each pass lists every kind, and a finalizer can keep a namespace for months.
+            return Ok(Action::Requeue(
+                (age / 4).clamp(Duration::from_millis(NAMESPACE_RECHECK_MS), NAMESPACE_RECHECK_MAX),
+            ));
         }
         if !wait.is_zero() {
             return Ok(Action::Requeue(wait));

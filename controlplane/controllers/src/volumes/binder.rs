@@ -17,15 +17,15 @@ use serde_json::{json, Value};
 
 use super::{
     claim::{self, Reason, Step, BIND_COMPLETED},
-    folder, protect,
+    folder, protect, volume,
 };
 use crate::{constants::CONTROLLER_WORKERS, Selection};
 
 pub(super) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const OLD_STORAGE_PROVISIONER: &str = "volume.beta.kubernetes.io/storage-provisioner";
-/// Index of claims that name no volume.
-const UNBOUND: &str = "unbound";
+/// Index of claims by the volume that they name, or by "".
+const BY_VOLUME: &str = "named volume";
 
 /// Finds or makes a volume for each claim, and ties the two to each other.
 pub struct ClaimBinder {
@@ -47,13 +47,7 @@ impl ClaimBinder {
     pub(crate) fn selected(client: &Client, informers: &SharedInformers, selection: &Selection) -> Controller {
         let client = client.named("persistentvolume-binder");
         let claims = informers.store::<PersistentVolumeClaim>();
-        claims.add_index(Index::new(UNBOUND, |claim: &PersistentVolumeClaim| {
-            if volume_of(claim).is_empty() {
-                vec![String::new()]
-            } else {
-                Vec::new()
-            }
-        }));
+        claims.add_index(Index::new(BY_VOLUME, |claim: &PersistentVolumeClaim| vec![volume_of(claim).to_owned()]));
         let this = Arc::new(Self {
             events: EventRecorder::new(&client, "persistentvolume-controller", ""),
             volumes: informers.store(),
@@ -64,22 +58,19 @@ impl ClaimBinder {
             protects: selection.runs("persistentvolumeclaim-protection"),
             client,
         });
-        let unbound = move |claims: &Store<PersistentVolumeClaim>| -> Vec<String> {
-            claims.by_index(UNBOUND, "").iter().map(|claim| claim.key()).collect()
+        let naming = |claims: &Store<PersistentVolumeClaim>, volume: &str| -> Vec<String> {
+            claims.by_index(BY_VOLUME, volume).iter().map(|claim| claim.key()).collect()
         };
         let (of_volume, of_class, of_claim) = (claims.clone(), claims.clone(), claims.clone());
         Controller::new(this.client.env(), this.clone())
             .workers(CONTROLLER_WORKERS)
             .watch(&claims)
             .reads(&this.nodes)
-            .watch_mapped(&this.volumes, move |volume| match volume.spec.as_ref().and_then(|s| s.claim_ref.as_ref()) {
-                None => unbound(&of_volume),
-                Some(claim) => vec![object_key(
-                    claim.namespace.as_deref().unwrap_or_default(),
-                    claim.name.as_deref().unwrap_or_default(),
-                )],
+            .watch_mapped(&this.volumes, move |volume| {
+                let candidates = volume::claim_key(volume).map_or_else(|| naming(&of_volume, ""), |key| vec![key]);
+                [candidates, naming(&of_volume, volume.name())].concat()
             })
-            .watch_mapped(&this.classes, move |_| unbound(&of_class))
+            .watch_mapped(&this.classes, move |_| naming(&of_class, ""))
             .watch_mapped(&this.pods, move |pod| {
                 let keys = of_pod(pod).into_iter().map(|claim| object_key(pod.namespace(), &claim));
                 keys.filter(|key| of_claim.get(key).is_some_and(|claim| claim.is_terminating())).collect()

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::protect;
 
-const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+pub(super) const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
 /// The volume for a claim: a folder on this node. `None` if the node keeps none.

@@ -3,12 +3,18 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use http::Method;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
-use keelstone_client::{Client, ClientResult, DeleteOptions, EventRecorder, Object, Patch, PatchOptions, Store};
-use keelstone_runtime::{claims::volume_of, Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use keelstone_client::{Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Patch, PatchOptions, Store};
+use keelstone_runtime::{
+    claims::{has_volume_mode, volume_of},
+    Action, Controller, ReconcileError, Reconciler, SharedInformers,
+};
 use serde_json::json;
 
 use super::{folder, protect, volume};
 use crate::{constants::CONTROLLER_WORKERS, Selection};
+
+/// Index of volumes by the key of their claim.
+const BY_CLAIM: &str = "claim";
 
 /// Reports the state of volumes, and removes a volume whose claim is gone if the volume's class says so.
 pub struct VolumeKeeper {
@@ -33,13 +39,15 @@ impl VolumeKeeper {
             protects: selection.runs("persistentvolume-protection"),
             client,
         });
-        Controller::new(this.client.env(), this.clone()).workers(CONTROLLER_WORKERS).watch(&this.volumes).watch_mapped(
-            &this.claims,
-            |claim| match volume_of(claim) {
-                "" => vec![folder::name(claim)],
-                volume => vec![volume.to_owned()],
-            },
-        )
+        let volumes = this.volumes.clone();
+        volumes.add_index(Index::new(BY_CLAIM, |volume| volume::claim_key(volume).into_iter().collect()));
+        let of_claim = move |claim: &PersistentVolumeClaim| {
+            volumes.by_index(BY_CLAIM, &claim.key()).iter().map(|volume| volume.key()).collect()
+        };
+        Controller::new(this.client.env(), this.clone())
+            .workers(CONTROLLER_WORKERS)
+            .watch(&this.volumes)
+            .watch_mapped(&this.claims, of_claim)
     }
 
     /// The claim that the volume is tied to, if it exists.
@@ -79,7 +87,21 @@ impl Reconciler for VolumeKeeper {
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         let Some(found) = self.volumes.get(key) else { return Ok(Action::Done) };
         let api = self.client.resource::<PersistentVolume>();
-        let claim = self.claim_of(&found).await?;
+        let mut claim = self.claim_of(&found).await?;
+        // A claim never changes its volume, so it will not use this one.
+        let elsewhere = claim.take_if(|claim| !["", key].contains(&volume_of(claim)));
+        if let Some(change) = elsewhere.and_then(|_| volume::unbinding(&found)) {
+            api.patch(key, &Patch::Merge(change), &PatchOptions::default()).await?;
+            return Ok(Action::Done);
+        }
+        if let Some(claim) =
+            claim.as_ref().filter(|claim| volume_of(claim).is_empty() && !has_volume_mode(&found, claim))
+        {
+            let message =
+                format!("the volume {key} cannot be bound to the claim {}: their volumeMode differs", claim.key());
+            self.events.warning(&*found, "VolumeMismatch", &message);
+            self.events.warning(claim, "VolumeMismatch", message);
+        }
         let is_protected = !found.is_terminating() || claim.is_some();
         let was_bound = found.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Bound");
         if let Some(node) =

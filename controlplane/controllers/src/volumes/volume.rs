@@ -1,6 +1,15 @@
 use k8s_openapi::api::core::v1::{ObjectReference, PersistentVolume, PersistentVolumeClaim};
-use keelstone_client::Object;
+use keelstone_client::{object_key, Object};
 use keelstone_runtime::claims::volume_of;
+use serde_json::{json, Value};
+
+use super::{binder::BOUND_BY_CONTROLLER, folder::PROVISIONED_BY};
+
+/// The key of the claim that the volume is reserved for or tied to.
+pub(super) fn claim_key(volume: &PersistentVolume) -> Option<String> {
+    let claim = volume.spec.as_ref()?.claim_ref.as_ref()?;
+    Some(object_key(claim.namespace.as_deref().unwrap_or_default(), claim.name.as_deref().unwrap_or_default()))
+}
 
 /// The claim that the volume is tied to; `None` before the binder has written its uid.
 pub fn tied_to(volume: &PersistentVolume) -> Option<&ObjectReference> {
@@ -22,10 +31,19 @@ pub fn is_to_be_deleted(volume: &PersistentVolume) -> bool {
     volume.spec.as_ref().and_then(|spec| spec.persistent_volume_reclaim_policy.as_deref()) == Some("Delete")
 }
 
+/// The patch that frees a volume whose claim has got another volume. A user's reservation stays. `None` if the volume was
+/// provisioned for that claim and is to be deleted instead.
+pub(super) fn unbinding(volume: &PersistentVolume) -> Option<Value> {
+    if volume.annotation(PROVISIONED_BY).is_some() && is_to_be_deleted(volume) {
+        return None;
+    }
+    let reservation = volume.annotation(BOUND_BY_CONTROLLER).is_none().then(|| json!({"uid": null}));
+    let metadata = json!({"resourceVersion": volume.resource_version(), "annotations": {BOUND_BY_CONTROLLER: null}});
+    Some(json!({"metadata": metadata, "spec": {"claimRef": reservation}}))
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
-
     use super::*;
 
     #[test]
