@@ -271,6 +271,13 @@ differential: deps-build
 	@$(ROCKS) && $(WITH_ETCD) && export ETCD_FOLDER && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
 		cargo test --workspace --test it -- differential::random_programs_are --nocapture
 
+CLUSTERS ?= 1..3
+
+## Check that controllers notice every change, with random programs
+## Options: CLUSTERS=1..3 (each has 140 programs)
+wakeups: deps-build
+	@$(ROCKS) && CLUSTERS=$(CLUSTERS) cargo test --workspace --test world -- --ignored wakeups:: --nocapture
+
 # Not `SECONDS`, which is a variable of the shell.
 FUZZ_S ?= 600
 
@@ -619,6 +626,7 @@ ifeq ($(SUITE),wider)
 	@chaos/e2e/conformance/wider $(BIN)/keelstone $(BIN)/keelstone-conformance $(DIR)/wider $(CONFORMANCE_FLAGS)
 else
 	@programs="$$($(SCRIPTS)/conformance)" && images="$$($(SCRIPTS)/conformance-images "$$programs")" && \
+		$(if $(GATE)$(FOCUS),,runtime="$$($(SCRIPTS)/containerd)" && PATH="$$runtime:$$PATH") \
 		$(BIN)/keelstone-conformance --keelstone $(BIN)/keelstone --programs "$$programs" --images "$$images" $(CONFORMANCE_FLAGS)
 endif
 

@@ -244,7 +244,7 @@ pub(crate) fn is_custom(object: &Value) -> bool {
 }
 
 /// The places in which two values differ.
-pub(crate) fn between(ours: &Value, theirs: &Value) -> Vec<Difference> {
+pub fn between(ours: &Value, theirs: &Value) -> Vec<Difference> {
     let mut found = Vec::new();
     walk(Some(ours), Some(theirs), "", &mut found);
     found

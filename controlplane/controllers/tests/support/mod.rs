@@ -23,7 +23,7 @@ use keelstone_client::{
 };
 use keelstone_controllers::{common::discovery, run, run_selected, ControllersConfig, Keys, Selection};
 use keelstone_env::{Env, WallClock};
-use keelstone_machinery::gvk::GroupVersionResource;
+use keelstone_machinery::{gvk::GroupVersionResource, meta};
 use keelstone_runtime::{run_when_leader, LeaderContext, SharedInformers};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_storage::testing::MemoryKv;
@@ -249,21 +249,27 @@ impl World {
         assert!(held, "not in time: {what}");
     }
 
-    /// All objects but leases and events (which may come late), with their versions.
+    /// The versions of [`Self::objects`], without the nodes.
     pub async fn versions(&self) -> BTreeMap<String, String> {
+        let objects = self.objects().await.into_iter().filter(|(key, _)| !key.starts_with("nodes "));
+        objects.map(|(key, object)| (key, meta::resource_version(&object).to_owned())).collect()
+    }
+
+    /// All objects but leases and events (which may come late).
+    pub async fn objects(&self) -> BTreeMap<String, Value> {
         let served = discovery::served(&self.client).await.unwrap();
-        let mut versions = BTreeMap::new();
+        let mut objects = BTreeMap::new();
         for resource in served.resources {
             let name = resource.gvr.resource.as_str();
-            if !resource.allows(&["list", "watch"]) || ["events", "leases", "nodes"].contains(&name) {
+            if !resource.allows(&["list", "watch"]) || ["events", "leases"].contains(&name) {
                 continue;
             }
             let api = self.client.dynamic(&resource.gvr);
             for object in api.list_all(&ListOptions::default()).await.unwrap().items {
-                versions.insert(format!("{name} {}", object.key()), object.resource_version().to_owned());
+                objects.insert(format!("{name} {}", object.key()), object.0);
             }
         }
-        versions
+        objects
     }
 }
 

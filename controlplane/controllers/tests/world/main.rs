@@ -24,4 +24,5 @@ mod selection;
 mod tokens;
 mod unreachable;
 mod volumes;
+mod wakeups;
 mod workloads;

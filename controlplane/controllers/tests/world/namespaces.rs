@@ -1,9 +1,16 @@
 //! The last steps of a namespace's deletion.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        atomic::{AtomicU32, Ordering},
+        Arc,
+    },
+    time::Duration,
+};
 
 use keelstone_client::DeleteOptions;
 use keelstone_controllers::{constants::NAMESPACE_STAYS_S, ControllersConfig};
+use keelstone_env::Env;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -44,4 +51,23 @@ async fn a_namespace_that_another_finalizer_keeps_says_that_it_is_empty() {
     world.until("content remains", || has_content(&world, "True")).await;
     world.patch("configmaps", "team", "held", json!({"metadata": {"finalizers": null}})).await;
     world.until("no content remains", || has_content(&world, "False")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stuck_namespace_is_checked_twice_a_minute() {
+    static PASSES: AtomicU32 = AtomicU32::new(0);
+    let world = World::start_in(Env::os()).await;
+    let count = |path: &str| {
+        PASSES.fetch_add(path.starts_with("/api/v1/namespaces/team/podtemplates").into(), Ordering::Relaxed);
+        false
+    };
+    world.controllers_through("one", ControllersConfig::default(), Arc::new(count));
+    world.create("namespaces", json!({"metadata": {"name": "team"}})).await.unwrap();
+    let held = json!({"metadata": {"name": "held", "namespace": "team", "finalizers": ["example.com/hold"]}});
+    world.create("configmaps", held).await.unwrap();
+    world.delete("namespaces", "", "team", DeleteOptions::default()).await;
+    sleep(Duration::from_secs(150)).await;
+    PASSES.store(0, Ordering::Relaxed);
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(PASSES.load(Ordering::Relaxed), 4);
 }

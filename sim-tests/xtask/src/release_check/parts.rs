@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::released::names::make_targets;
 
 /// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 25] = [
+const CHECKS: [(&str, &str); 26] = [
     ("test", "test"),
     ("audit", "audit"),
     ("conformance", "conformance"),
@@ -22,6 +22,7 @@ const CHECKS: [(&str, &str); 25] = [
     // About 2,000 of these are programs of workloads.
     ("parity-controllers", "parity LEVEL=controllers FLAGS=--shrink=0 SEEDS_PARITY=@0000..@2999"),
     ("parity-node", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=@000..@299"),
+    ("wakeups", "wakeups"),
     ("containerd-2", "containerd-2"),
     ("sim", "sim"),
     ("sim-lifecycle", "sim-lifecycle"),

@@ -56,12 +56,7 @@ impl Cluster {
     }
 
     pub(super) fn api_of(&self, api_version: &str, kind: &str) -> DynamicApi {
-        let (group, version) = parse_api_version(api_version);
-        self.client.dynamic(&GroupVersionResource::new(
-            group,
-            version,
-            &format!("{}s", kind.trim_end_matches('s').to_lowercase()),
-        ))
+        api_of(&self.client, api_version, kind)
     }
 
     /// The objects of the namespace, and these nodes.
@@ -79,4 +74,14 @@ impl Cluster {
         };
         self.informers.iter().flat_map(of_kind).collect()
     }
+}
+
+pub(super) fn api_of(client: &Client, api_version: &str, kind: &str) -> DynamicApi {
+    let (group, version) = parse_api_version(api_version);
+    let ending = match kind {
+        "Endpoints" => "",
+        _ if kind.ends_with('s') => "es",
+        _ => "s",
+    };
+    client.dynamic(&GroupVersionResource::new(group, version, &(kind.to_lowercase() + ending)))
 }

@@ -3,6 +3,7 @@
 //! A [`Program`] creates one workload, and then plays its user, the scheduler and the kubelet. After each step, both
 //! clusters must come to rest in the same state.
 
+mod churn;
 mod cluster;
 mod compare;
 mod endpoints;
@@ -14,6 +15,7 @@ mod rest;
 mod run;
 mod state;
 
+pub use churn::Churn;
 pub use cluster::Cluster;
 pub use compare::Clusters;
 pub use generate::kind_of;

@@ -33,7 +33,7 @@ pub(super) enum Step {
         kind: String,
         pick: usize,
     },
-    /// A merge patch of an object of this kind.
+    /// A merge patch of an object of this kind. A `uid` in a `claimRef` becomes the workload's.
     Change {
         kind: String,
         pick: usize,

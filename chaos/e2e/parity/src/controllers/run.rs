@@ -125,7 +125,11 @@ impl<'a> Run<'a> {
             }
             Step::Change { kind, pick, patch } => {
                 let Some(object) = picked(state.objects(kind), *pick) else { return Ok(()) };
-                merge(&self.api(kind), meta::name(object), self.in_namespace(patch)).await?;
+                let mut patch = self.in_namespace(patch);
+                if let Some(uid) = patch.pointer_mut("/spec/claimRef/uid").filter(|uid| uid.is_string()) {
+                    *uid = api.get(name).await?.uid().into();
+                }
+                merge(&self.api(kind), meta::name(object), patch).await?;
             }
             Step::Own { owner, dependent, blocks } => {
                 let secrets = [owner, dependent].map(|pick| picked(state.objects("Secret"), *pick));
@@ -138,8 +142,9 @@ impl<'a> Run<'a> {
             Step::Node { pick, patch } => {
                 let Some(node) = picked(state.objects("Node"), *pick) else { return Ok(()) };
                 merge(&self.cluster.api("Node", ""), meta::name(node), patch.clone()).await?;
-                // Kubernetes looks at a DaemonSet again only if the node needs a pod or must lose one.
-                self.poke(state, meta::kind(workload)).await?;
+                // Kubernetes looks at a DaemonSet again only if the node needs a pod or must lose one, and at a
+                // Service not at all.
+                self.poke_one(meta::kind(workload), name).await?;
             }
             Step::Start => {
                 let waits = |pod: &&Value| pod["status"]["phase"] == "Pending" && !is_terminating(pod);
@@ -206,11 +211,21 @@ impl<'a> Run<'a> {
 
     /// Makes a controller look at its objects again.
     async fn poke(&self, state: &State, kind: &str) -> ClientResult<()> {
-        for object in state.objects(kind).filter(|object| self.needs_pokes && !is_terminating(object)) {
-            sleep(CACHE_DELAY).await;
-            for value in [json!("true"), Value::Null] {
-                let patch = json!({"metadata": {"labels": {"poked": value}}});
-                merge(&self.api(kind), meta::name(object), patch).await?;
+        for object in state.objects(kind).filter(|object| !is_terminating(object)) {
+            self.poke_one(kind, meta::name(object)).await?;
+        }
+        Ok(())
+    }
+
+    async fn poke_one(&self, kind: &str, name: &str) -> ClientResult<()> {
+        if !self.needs_pokes {
+            return Ok(());
+        }
+        sleep(CACHE_DELAY).await;
+        for value in [json!("true"), Value::Null] {
+            match merge(&self.api(kind), name, json!({"metadata": {"labels": {"poked": value}}})).await {
+                Err(error) if !error.is_not_found() => return Err(error),
+                _ => {}
             }
         }
         Ok(())

@@ -365,6 +365,12 @@ workloads:
       - [{delete!: Background}, recreate]
       - {remove!: {kind!: PersistentVolume, pick!: *pick}}
       - {change!: {kind!: PersistentVolume, pick!: *pick, patch!: {spec!: {claimRef!: {any: [null, null, {<<: *reservation, name!: other}]}}}}}
+      - change!:
+          kind!: PersistentVolume
+          pick!: *pick
+          patch!:
+            metadata!: {annotations!: {pv.kubernetes.io/bound-by-controller: "yes", pv.kubernetes.io/provisioned-by: d}}
+            spec!: {claimRef!: {<<: *reservation, name!: w, uid!: w}}
       - [{create!: {kind!: Pod, metadata!: *name, spec!: {<<: *pod, volumes!: [{name!: v, persistentVolumeClaim!: {claimName!: w}}]}}}, start]
       - [{any: [*finish, *loss]}, stop]
 

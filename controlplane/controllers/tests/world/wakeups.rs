@@ -1,0 +1,149 @@
+//! Controllers have no periodic resync, so each must be woken by every change that concerns it. A new leader looks at all
+//! objects: if it finds work in a cluster at rest, the old leader has missed a change.
+
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures::future::try_join_all;
+use keelstone_client::{CancellationToken, DeleteOptions, Propagation};
+use keelstone_controllers::ControllersConfig;
+use keelstone_env::{Env, WallClock};
+use keelstone_parity::{alike, controllers::Churn};
+use serde_json::{json, Value};
+use tokio::time::sleep;
+
+use crate::support::{deployment, World};
+
+/// The programs of one cluster.
+const PROGRAMS: u32 = 140;
+const STEPS: usize = 20;
+/// Longer than the controllers' delays and retries, and shorter than the time after which a silent node is unreachable.
+const REST: Duration = Duration::from_secs(35);
+const FIRST_PASS: Duration = Duration::from_secs(2);
+/// Of one leader, to one path.
+const REQUESTS_MAX: usize = 1_000;
+
+/// No deadline passes while a new leader starts.
+struct Stopped;
+
+impl WallClock for Stopped {
+    fn since_unix_epoch(&self) -> Duration {
+        Duration::from_secs(1_800_000_000)
+    }
+}
+
+struct Leader {
+    stop: CancellationToken,
+    requests: Arc<Mutex<BTreeMap<String, usize>>>,
+}
+
+impl Leader {
+    fn start(world: &World) -> Self {
+        let requests = Arc::<Mutex<BTreeMap<String, usize>>>::default();
+        let counts = requests.clone();
+        // Virtual time does not pass during a busy loop, so the loop must be stopped before it can be reported.
+        let hangs = move |path: &str| {
+            *counts.lock().unwrap().entry(path.into()).and_modify(|count| *count += 1).or_insert(1) > REQUESTS_MAX
+        };
+        Self { stop: world.controllers_through("one", ControllersConfig::default(), Arc::new(hangs)), requests }
+    }
+
+    /// Returns the paths that it has requested in a busy loop.
+    fn stop(self) -> Vec<String> {
+        self.stop.cancel();
+        let requests = self.requests.lock().unwrap();
+        requests.iter().filter(|(_, count)| **count > REQUESTS_MAX).map(|(path, _)| path.clone()).collect()
+    }
+}
+
+#[test]
+fn a_new_leader_finds_no_work_after_a_few_steps() {
+    assert_eq!(missed_changes(0..14, 4), 0, "see the programs above");
+}
+
+#[test]
+#[ignore = "takes minutes: make wakeups"]
+fn a_new_leader_finds_no_work_after_many_programs() {
+    let clusters = std::env::var("CLUSTERS").unwrap_or_default();
+    let (first, last) = clusters.split_once("..").expect("CLUSTERS is a range, such as 1..3");
+    let clusters = first.parse::<u32>().unwrap()..=last.parse().unwrap();
+    let missed: usize = clusters.map(|number| missed_changes(number * PROGRAMS..(number + 1) * PROGRAMS, STEPS)).sum();
+    assert_eq!(missed, 0, "see the programs above");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_revision_is_created_again() {
+    let world = World::start_in(Env::os()).await;
+    world.controllers(ControllersConfig::default());
+    for (resource, kind) in [("statefulsets", "StatefulSet"), ("daemonsets", "DaemonSet")] {
+        let mut set = deployment(resource, 0, "v1");
+        set["kind"] = kind.into();
+        world.create(resource, set).await.unwrap();
+    }
+    sleep(REST).await;
+    for name in world.names("controllerrevisions", "default").await {
+        world.delete("controllerrevisions", "default", &name, DeleteOptions::default()).await;
+    }
+    sleep(FIRST_PASS).await;
+    assert_eq!(world.names("controllerrevisions", "default").await.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_that_waits_for_itself_causes_no_busy_loop() {
+    let world = World::start_in(Env::os()).await;
+    let leader = Leader::start(&world);
+    let secret = world.create("secrets", json!({"metadata": {"name": "a", "namespace": "default"}})).await.unwrap();
+    let owner = json!({"apiVersion": "v1", "kind": "Secret", "name": "a", "uid": secret.0["metadata"]["uid"], "blockOwnerDeletion": true});
+    world.patch("secrets", "default", "a", json!({"metadata": {"ownerReferences": [owner]}})).await;
+    world.delete("secrets", "default", "a", DeleteOptions::default().propagation(Propagation::Foreground)).await;
+    sleep(REST).await;
+    assert_eq!(leader.stop(), [""; 0]);
+}
+
+/// Prints each object that a new leader has written, with its program, and returns their number.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn missed_changes(seeds: Range<u32>, steps: usize) -> usize {
+    println!("cluster {}, with the seeds {seeds:?}", seeds.start / PROGRAMS);
+    let world = World::start_in(Env::os().with_wall(Arc::new(Stopped))).await;
+    let mut programs = try_join_all(seeds.map(|seed| Churn::begin(&world.client, seed))).await.unwrap();
+    let (mut leader, mut missed) = (Leader::start(&world), 0);
+    sleep(FIRST_PASS).await;
+    for _ in 0..steps {
+        for program in &mut programs {
+            program.step().await.unwrap();
+        }
+        sleep(REST).await;
+        let program_of = |key: &str| {
+            programs.iter().find(|one| key.contains(one.namespace())).map(Churn::to_string).unwrap_or_default()
+        };
+        if let Some(path) = leader.stop().first() {
+            panic!("A busy loop requests {path}:\n{}", program_of(path));
+        }
+        sleep(FIRST_PASS).await;
+        let before = world.objects().await;
+        leader = Leader::start(&world);
+        sleep(FIRST_PASS).await;
+        let after = world.objects().await;
+        let keys = before.keys().chain(after.keys().filter(|key| !before.contains_key(*key)));
+        // The status of a DeviceTaintRule counts the evictions of the current leader.
+        let is_recounted = |key: &str| before.get(key).is_some_and(|old| old.to_string().contains("since starting"));
+        for key in keys.filter(|key| before.get(*key) != after.get(*key) && !is_recounted(key)) {
+            missed += 1;
+            println!("A new leader has written {key} (ours: before, theirs: after):");
+            let [old, new] = [&before, &after].map(|objects| shown(objects.get(key)));
+            alike::between(&old, &new).iter().for_each(|difference| println!("{difference}"));
+            println!("{}", program_of(key));
+        }
+    }
+    missed
+}
+
+fn shown(object: Option<&Value>) -> Value {
+    let mut object = json!(object);
+    object.pointer_mut("/metadata/managedFields").map(Value::take);
+    object
+}
