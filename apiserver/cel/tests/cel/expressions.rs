@@ -51,3 +51,19 @@ fn expressions_mean_what_they_mean_to_the_reference() {
     }
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), blocks.len(), wrong.join("\n"));
 }
+
+/// The table "Syntax" in docs/reference/api.md.
+#[test]
+fn intended_differences_from_the_reference() {
+    for (expression, start) in [
+        (r"['(?x) a', 'a++', r'\u0061', '[[:x:]]|a', 'a{1,1001}'].all(pattern, 'a'.matches(pattern))", "= true"),
+        ("int('x')", "! "),
+        ("dyn([1]) in {'a': 1}", "= false"),
+        ("double('1_0')", "! "),
+        ("quantity('1.0').isInteger()", "= true"),
+        ("9007199254740993 > 9007199254740992.0", "= true"),
+    ] {
+        let found = results(expression);
+        assert!(found[0].starts_with(start), "{expression}: {found:?}");
+    }
+}
