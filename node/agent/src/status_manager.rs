@@ -106,8 +106,12 @@ impl Worker {
         if pod.status.as_ref() == Some(&reported) {
             return Ok(true);
         }
-        // Once the API shows the pod's end, others may be given its devices.
         let has_ended = matches!(reported.phase.as_deref(), Some("Succeeded" | "Failed"));
+        // The runtime does not list a container that is being started. The next sync causes another report.
+        if has_ended && !self.is_ending.load(Ordering::Relaxed) {
+            return Ok(true);
+        }
+        // Once the API shows the pod's end, others may be given its devices.
         if has_ended && !self.free_claims().await {
             return Ok(false);
         }

@@ -65,6 +65,8 @@ pub struct Worker {
     remembers: AtomicBool,
     /// A resize has had its event `ResizeStarted`, and not yet `ResizeCompleted`.
     pub(crate) is_resizing: AtomicBool,
+    /// The pod was ending when the current sync began, so no container of it is being started.
+    pub(crate) is_ending: AtomicBool,
     /// The removal of the pod's files has begun, so this worker cannot run the pod again.
     pub(crate) is_discarded: AtomicBool,
     /// The resources that were allocated to the pod, as they are recorded on disk.
@@ -106,6 +108,7 @@ impl Worker {
             reporting: tokio::sync::Mutex::default(),
             remembers: AtomicBool::new(false),
             is_resizing: AtomicBool::new(false),
+            is_ending: AtomicBool::new(false),
             is_discarded: AtomicBool::new(false),
             kept: Mutex::new(None),
             last: Mutex::new(None),
@@ -163,6 +166,7 @@ impl Worker {
             return self.discard().await;
         }
         let Some(snapshot) = self.snapshot().await else { return self.discard().await };
+        self.is_ending.store(snapshot.ending.is_some(), Ordering::Relaxed);
         let plan = plan(&snapshot.pod, &snapshot.sandboxes, &self.memory(), self.shared.now_unix_s());
         if plan.actions.contains(&Action::Finish) {
             return match snapshot.in_api {

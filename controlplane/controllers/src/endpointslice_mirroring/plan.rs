@@ -70,9 +70,8 @@ pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, us
 fn wanted(endpoints: &Endpoints) -> (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) {
     let (mut wanted, mut invalid): (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) = (BTreeMap::new(), 0);
     // Addresses that are not ready come last, so they replace ready ones, also those of another subset.
-    for (ready, subset) in
-        [true, false].into_iter().flat_map(|ready| std::iter::repeat(ready).zip(endpoints.subsets.iter().flatten()))
-    {
+    let subsets = |ready: bool| endpoints.subsets.iter().flatten().map(move |subset| (ready, subset));
+    for (ready, subset) in subsets(true).chain(subsets(false)) {
         let mut by_family: BTreeMap<&str, BTreeMap<IpAddr, Endpoint>> = BTreeMap::new();
         let addresses = if ready { &subset.addresses } else { &subset.not_ready_addresses };
         for address in addresses.iter().flatten() {

@@ -218,3 +218,24 @@ async fn probes_and_hooks_of_a_hollow_pod_succeed_without_a_connection() {
     world.until("gone", || gone(&world, "web")).await;
     assert!(tokio::time::timeout(Duration::from_millis(100), listener.accept()).await.is_err());
 }
+
+/// Controllers replace a pod that has failed, so its containers must not run afterwards.
+#[tokio::test]
+async fn a_pod_that_is_deleted_at_any_moment_of_its_start_fails_only_when_nothing_runs() {
+    let w = &World::new();
+    let mut runtime = odd(w);
+    (runtime.start_delay, runtime.list_delay) = (Duration::from_millis(300), Duration::from_millis(100));
+    let _agent = w.agent_with(w.api.client(), Arc::new(runtime)).await;
+    let delete_after = |ms: u64| async move {
+        let name = &format!("after-{ms}");
+        w.pod(name, json!({"containers": [{"name": "c", "image": "i"}]}));
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        w.delete(name);
+        let is_gone = || {
+            assert!(w.status(name)["phase"] != "Failed" || w.running(name).is_empty(), "{name} runs");
+            w.api.get("pods", "default", name).is_none()
+        };
+        w.until("the pod is gone", is_gone).await;
+    };
+    futures::future::join_all((0..1_000).step_by(50).map(delete_after)).await;
+}

@@ -21,6 +21,8 @@ pub struct Odd {
     pub silent: Arc<AtomicBool>,
     /// The time that a list of sandboxes takes to arrive.
     pub list_delay: Duration,
+    /// The time that a container takes to start, during which it is not listed.
+    pub start_delay: Duration,
     /// Images that never arrive.
     pub absent: BTreeSet<String>,
     /// Every stop of a container: when, and with which grace.
@@ -45,6 +47,7 @@ impl Odd {
             hollow,
             silent,
             list_delay: Duration::ZERO,
+            start_delay: Duration::ZERO,
             absent,
             stops,
             stubborn: false,
@@ -123,6 +126,7 @@ impl Runtime for Odd {
     ) -> Result<String, RuntimeError> {
         self.answers()?;
         self.specs.lock().unwrap().push(spec.clone());
+        tokio::time::sleep(self.start_delay).await;
         self.hollow.start_container(sandbox_id, sandbox, spec).await
     }
 
