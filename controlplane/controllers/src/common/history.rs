@@ -145,13 +145,14 @@ impl History {
     }
 }
 
-/// Kubernetes' controllers may have written the same template in other words.
+/// Kubernetes' controllers may have written the same template in other words. Of several equal revisions the newest
+/// counts, because they would otherwise overtake one another without end.
 fn find_same<'a>(
     all: &'a [Arc<ControllerRevision>],
     wanted: &ControllerRevision,
     template: &PodTemplateSpec,
 ) -> Option<&'a ControllerRevision> {
-    all.iter().map(Arc::as_ref).find(|one| one.data == wanted.data || self::template(one).as_ref() == Some(template))
+    all.iter().map(Arc::as_ref).rfind(|one| one.data == wanted.data || self::template(one).as_ref() == Some(template))
 }
 
 /// A revision that holds `template` as a patch, which replaces whatever template the owner has.

@@ -76,9 +76,9 @@ fn a_new_leader_finds_no_work_after_many_programs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deleted_revision_is_created_again() {
+async fn a_deleted_revision_is_created_again_and_a_copy_changes_no_number() {
     let world = World::start_in(Env::os()).await;
-    world.controllers(ControllersConfig::default());
+    Leader::start(&world);
     for (resource, kind) in [("statefulsets", "StatefulSet"), ("daemonsets", "DaemonSet")] {
         let mut set = deployment(resource, 0, "v1");
         set["kind"] = kind.into();
@@ -89,7 +89,14 @@ async fn a_deleted_revision_is_created_again() {
         world.delete("controllerrevisions", "default", &name, DeleteOptions::default()).await;
     }
     sleep(FIRST_PASS).await;
-    assert_eq!(world.names("controllerrevisions", "default").await.len(), 2);
+    for (index, mut copy) in world.list("controllerrevisions", "default").await.into_iter().enumerate() {
+        (copy["metadata"]["name"], copy["revision"]) = (format!("copy-{index}").into(), 2.into());
+        copy["metadata"]["resourceVersion"].take();
+        world.create("controllerrevisions", copy).await.unwrap();
+    }
+    sleep(FIRST_PASS).await;
+    let all = world.list("controllerrevisions", "default").await;
+    assert_eq!(all.iter().map(|one| one["revision"].as_i64().unwrap()).collect::<Vec<_>>(), [2, 2, 1, 1]);
 }
 
 #[tokio::test(start_paused = true)]
