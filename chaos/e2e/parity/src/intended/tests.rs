@@ -65,7 +65,7 @@ fn an_invalid_finalizer_in_a_status_does_not_explain_a_skipped_mutating_webhook(
 
 #[test]
 fn discarded_managers_explain_only_a_refusal_of_managers() {
-    let custom = json!({"apiVersion": "g.example.com/v1", "kind": "Thing"});
+    let custom = json!({"apiVersion": "g.example.com/v1", "kind": "Thing", "metadata": {"uid": "u"}});
     let is_discarded = |field| is_intended("update", &custom, &invalid(field, "wrong"), &custom);
     assert_eq!(["metadata.managedFields[0].operation", "<nil>", "spec"].map(is_discarded), [true, false, false]);
 }
