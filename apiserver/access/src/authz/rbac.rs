@@ -1,6 +1,6 @@
-use std::{borrow::Cow, iter::once, sync::Arc};
+use std::{iter::once, sync::Arc};
 
-use keelstone_machinery::selector::LabelSelector;
+use keelstone_machinery::{meta, selector::LabelSelector};
 use serde_json::Value;
 
 use super::{
@@ -61,7 +61,7 @@ impl Rbac {
     /// [`PolicyRule::wanted`] reads them; `None` if the role is not there.
     pub fn rules_of_reference(&self, namespace: &str, role_ref: &Value) -> Option<Vec<PolicyRule>> {
         let role = self.find_role(namespace, role_ref)?;
-        Some(PolicyRule::wanted(Some(&Value::Array(self.rules_of(&role).into_owned()))))
+        Some(PolicyRule::wanted(Some(&Value::Array(rules_of(&self.parts_of(role)).cloned().collect()))))
     }
 
     /// Calls `visit` with every rule that applies until it returns false. Returns a message for each missing role.
@@ -81,7 +81,7 @@ impl Rbac {
             let role_ref = &binding["roleRef"];
             if let Some(role) = self.find_role(namespace, role_ref) {
                 let describe = || describe_binding(&binding, namespace, role_ref, subject);
-                if !self.rules_of(&role).iter().all(|rule| visit(rule, &describe)) {
+                if !rules_of(&self.parts_of(role)).all(|rule| visit(rule, &describe)) {
                     break;
                 }
             } else if missing.len() < MISSING_ROLES_MAX {
@@ -101,37 +101,28 @@ impl Rbac {
         }
     }
 
-    /// A role's rules. The rules of an aggregated role are gathered from the roles that its selectors match, so that
-    /// they hold whether or not a controller has written them into the role.
-    fn rules_of<'a>(&self, role: &'a Value) -> Cow<'a, [Value]> {
-        let own = || role.get("rules").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        let Some(selectors) = role["aggregationRule"]["clusterRoleSelectors"].as_array() else {
-            return Cow::Borrowed(own());
-        };
-        let mut rules = Vec::new();
-        self.gather(selectors, &mut vec![role_name(role)], &mut rules);
-        Cow::Owned(rules)
-    }
-
-    /// Adds the rules of the roles that `selectors` match; `seen` keeps circles from running forever.
-    fn gather(&self, selectors: &[Value], seen: &mut Vec<String>, rules: &mut Vec<Value>) {
-        let selectors: Vec<_> = selectors.iter().filter_map(|s| LabelSelector::from_value(s).ok()).collect();
-        for role in self.lister.list(RBAC_GROUP, "clusterroles", None) {
-            let labels = keelstone_machinery::meta::labels_map(&role);
-            if seen.contains(&role_name(&role)) || !selectors.iter().any(|s| s.matches(&labels)) {
+    /// The roles whose rules a role has: itself, or those that it aggregates. So they hold whether or not a controller has
+    /// written them into the role.
+    fn parts_of(&self, role: Listed) -> Vec<Listed> {
+        let (mut parts, mut pending, mut unmatched) = (Vec::new(), vec![role], None);
+        while let Some(role) = pending.pop() {
+            let Some(selectors) = role["aggregationRule"]["clusterRoleSelectors"].as_array() else {
+                parts.push(role);
                 continue;
-            }
-            seen.push(role_name(&role));
-            match role["aggregationRule"]["clusterRoleSelectors"].as_array() {
-                Some(inner) => self.gather(inner, seen, rules),
-                None => rules.extend(role.get("rules").and_then(Value::as_array).into_iter().flatten().cloned()),
-            }
+            };
+            let selectors: Vec<_> = selectors.iter().filter_map(|s| LabelSelector::from_value(s).ok()).collect();
+            // Each role is matched only once, which ends a cycle.
+            let unmatched = unmatched.get_or_insert_with(|| self.lister.list(RBAC_GROUP, "clusterroles", None));
+            let matched: Vec<_> =
+                unmatched.extract_if(.., |one| selectors.iter().any(|s| s.matches_object(one))).collect();
+            pending.extend(matched.into_iter().rev());
         }
+        parts
     }
 }
 
-fn role_name(role: &Value) -> String {
-    keelstone_machinery::meta::name(role).to_owned()
+fn rules_of(roles: &[Listed]) -> impl Iterator<Item = &Value> {
+    roles.iter().filter_map(|role| role["rules"].as_array()).flatten()
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
@@ -155,7 +146,7 @@ fn subject_is(subject: &Value, user: &User, binding_namespace: &str) -> bool {
 }
 
 fn describe_binding(binding: &Value, namespace: &str, role_ref: &Value, subject: &Value) -> String {
-    let name = role_name(binding);
+    let name = meta::name(binding).to_owned();
     let (kind, name) = match namespace {
         "" => ("ClusterRoleBinding", name),
         namespace => ("RoleBinding", format!("{name}/{namespace}")),

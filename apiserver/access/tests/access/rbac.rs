@@ -1,6 +1,6 @@
 //! Role-based access control: rules, bindings, aggregation, escalation, and the bootstrap roles.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use keelstone_access::{
     authz::{bootstrap_objects, PolicyRule, Rbac},
@@ -299,5 +299,32 @@ fn a_refusal_names_at_most_eight_missing_roles() {
         all.iter_mut().enumerate().for_each(|(index, (_, one))| one["metadata"]["name"] = index.to_string().into());
         let decision = with(&all).authorize(&asks("get", "", "pods", "x", "a"));
         assert_eq!((decision.allowed, decision.reason.matches("not found").count()), (false, named));
+    }
+}
+
+proptest! {
+    /// Role `n` allows the verb `n`, or aggregates the roles that it lists, which may form cycles.
+    #[test]
+    fn an_aggregated_role_has_the_rules_of_each_role_that_it_reaches_once(
+        graph in prop::collection::vec(prop::option::of(prop::collection::vec(0..6_usize, 0..4)), 6),
+    ) {
+        let roles = graph.iter().enumerate().map(|(index, parts)| {
+            let name = index.to_string();
+            let selector = |part: &usize| json!({"matchLabels": {"name": part.to_string()}});
+            let selectors: Option<Vec<_>> = parts.as_ref().map(|parts| parts.iter().map(selector).collect());
+            ("clusterroles", json!({
+                "metadata": {"name": name, "labels": {"name": name}},
+                "aggregationRule": {"clusterRoleSelectors": selectors},
+                "rules": [{"verbs": [name]}],
+            }))
+        });
+        let rules = with(&roles.collect::<Vec<_>>()).rules_of_reference("", &json!({"kind": "ClusterRole", "name": "0"}));
+        let mut found: Vec<usize> = rules.unwrap().iter().map(|rule| rule.verbs[0].parse().unwrap()).collect();
+        found.sort_unstable();
+        let mut reached = BTreeSet::from([0]);
+        for _ in &graph {
+            reached.extend(reached.clone().into_iter().flat_map(|index| graph[index].clone().unwrap_or_default()));
+        }
+        prop_assert_eq!(found, reached.into_iter().filter(|index| graph[*index].is_none()).collect::<Vec<_>>());
     }
 }
