@@ -82,6 +82,9 @@ impl Webhooks {
         let mut changed = false;
         for (index, hook) in all.iter().enumerate() {
             // As in Kubernetes, a match condition can fail a request even if its webhook is not called again.
+            if !rounds.calls(&hook.id) && !hook.has_conditions() {
+                continue;
+            }
             let view = self.view_for(hook, input, object.as_deref(), old).await?;
             let Some(view) = view.filter(|_| rounds.calls(&hook.id)) else { continue };
             let key = format!("{MUTATION}round_{}_index_{index}", rounds.number());

@@ -106,6 +106,10 @@ impl Hook {
         Ok(is_selected.then_some(version))
     }
 
+    pub(super) fn has_conditions(&self) -> bool {
+        self.conditions.is_some()
+    }
+
     /// True if the match conditions hold for what the webhook would see.
     ///
     /// # Errors

@@ -243,6 +243,17 @@ async fn patches_are_applied_in_order_and_made_whole() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_match_condition_is_evaluated_again_although_its_webhook_is_not_called_again() {
+    let world = World::new().await;
+    let conditions =
+        json!([{"name": "a", "expression": "!has(object.metadata.labels) || object.metadata.labels.none == ''"}]);
+    world.configure("mutating", "label", "/label", &["configmaps"], &[("matchConditions", conditions)]).await;
+    let (code, status, _) = world.send("POST", MAPS, &json!({"metadata": {"name": "a"}})).await;
+    assert_eq!(code, 403, "{status}");
+    assert_eq!(world.paths_asked(), ["/label"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_webhook_fails_no_write_that_it_allows() {
     let world = World::new().await;
     world.make(MAPS, &map("a")).await;
