@@ -56,7 +56,7 @@ impl VolumeKeeper {
         let (namespace, name) =
             (claim.namespace.as_deref().unwrap_or_default(), claim.name.as_deref().unwrap_or_default());
         let is_it = |found: &PersistentVolumeClaim| Some(found.uid()) == claim.uid.as_deref();
-        match self.claims.get_in(namespace, name).filter(|found| is_it(found)) {
+        match self.claims.get_in(namespace, name).filter(|found| is_it(found) && !volume.is_terminating()) {
             Some(found) => Ok(Some((*found).clone())),
             // Data is at stake: the cache may be behind.
             None => Ok(self.client.namespaced(namespace).get_opt(name).await?.filter(is_it)),
@@ -102,8 +102,10 @@ impl Reconciler for VolumeKeeper {
             self.events.warning(&*found, "VolumeMismatch", &message);
             self.events.warning(claim, "VolumeMismatch", message);
         }
-        let is_protected = !found.is_terminating() || claim.is_some();
         let was_bound = found.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Bound");
+        // A claim that the volume does not fit would keep it forever.
+        let is_used = claim.as_ref().is_some_and(|claim| was_bound || volume_of(claim) == key);
+        let is_protected = !found.is_terminating() || is_used;
         if let Some(node) =
             folder::node_of(&found).filter(|_| !is_protected && was_bound && volume::is_to_be_deleted(&found))
         {
