@@ -4,7 +4,10 @@ use std::{
 };
 
 use k8s_openapi::{
-    api::{apps::v1::ControllerRevision, core::v1::PodTemplateSpec},
+    api::{
+        apps::v1::ControllerRevision,
+        core::v1::{Pod, PodTemplateSpec},
+    },
     apimachinery::pkg::{apis::meta::v1::ObjectMeta, runtime::RawExtension},
     Resource,
 };
@@ -14,7 +17,7 @@ use keelstone_runtime::{ReconcileError, SharedInformers};
 use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
 
-use super::{ownership, pods, selector};
+use super::{owned_pods::owners_by_metadata, ownership, pods, selector};
 
 /// The label by which pods name the state that they were made from.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
@@ -145,6 +148,15 @@ impl History {
     }
 }
 
+/// Maps a revision to the key of its owner, or to the keys of the `owners` that may adopt it.
+pub(crate) fn owners_in<T: Object + Resource>(
+    owners: &Store<T>,
+    selector: fn(&T) -> LabelSelector,
+) -> impl Fn(&ControllerRevision) -> Vec<String> {
+    let owners = owners.clone();
+    move |revision| owners_by_metadata(&revision.metadata, &owners, selector)
+}
+
 /// Kubernetes' controllers may have written the same template in other words. Of several equal revisions the newest
 /// counts, because they would otherwise overtake one another without end.
 fn find_same<'a>(
@@ -153,6 +165,29 @@ fn find_same<'a>(
     template: &PodTemplateSpec,
 ) -> Option<&'a ControllerRevision> {
     all.iter().map(Arc::as_ref).rfind(|one| one.data == wanted.data || self::template(one).as_ref() == Some(template))
+}
+
+/// Replaces each pod that was made from a duplicate of `newest` by a copy with the hash of `newest`, so that a DaemonSet
+/// does not update it.
+pub(crate) fn relabeled(
+    pods: &[Arc<Pod>],
+    all: &[Arc<ControllerRevision>],
+    newest: &ControllerRevision,
+) -> Vec<Arc<Pod>> {
+    let old: BTreeSet<&str> =
+        pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).filter(|hash| *hash != hash_of(newest)).collect();
+    let duplicates = all.iter().filter(|one| old.contains(hash_of(one)) && template(one) == template(newest));
+    let mut pods = pods.to_vec();
+    for duplicate in duplicates {
+        for pod in pods.iter_mut().filter(|pod| pod.label(REVISION_LABEL) == Some(hash_of(duplicate))) {
+            Arc::make_mut(pod)
+                .metadata
+                .labels
+                .get_or_insert_default()
+                .insert(REVISION_LABEL.into(), hash_of(newest).into());
+        }
+    }
+    pods
 }
 
 /// A revision that holds `template` as a patch, which replaces whatever template the owner has.

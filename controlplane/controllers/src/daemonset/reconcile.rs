@@ -24,7 +24,7 @@ use crate::{
     common::{
         clock,
         history::{self, History, REVISION_LABEL},
-        owned_pods::{owners_by_metadata, owners_of, OwnedPods},
+        owned_pods::{owners_of, OwnedPods},
         pods::{node_name, phase},
         selector,
     },
@@ -49,15 +49,13 @@ impl DaemonSetController {
         let pods = OwnedPods::new(&client, informers, "daemonset-controller");
         let (env, all) = (client.env().clone(), pods.store().clone());
         let history = History::new(&client, informers);
-        let (revisions, of_revision) = (history.store().clone(), sets.clone());
+        let revisions = history.store().clone();
         let (of_pod, of_node) = (sets.clone(), sets.clone());
         let this = Self { client, sets: sets.clone(), nodes: nodes.clone(), pods, history, failed: Mutex::default() };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&sets)
-            .watch_mapped(&revisions, move |one| {
-                owners_by_metadata(&one.metadata, &of_revision, |set| selector::of(&set.spec.selector))
-            })
+            .watch_mapped(&revisions, history::owners_in(&sets, |set| selector::of(&set.spec.selector)))
             .watch_mapped(&all, move |pod| owners_of(pod, &of_pod, |set| selector::of(&set.spec.selector)))
             .watch_mapped(&nodes, move |_: &Node| of_node.keys())
     }
@@ -123,7 +121,15 @@ impl Reconciler for DaemonSetController {
         let hash = history::hash_of(&newest);
         let replace_in = |node: &str| self.replace_in(&set, node);
         let now = clock::now(self.client.env());
-        let plan = plan::plan(&set, hash, &self.nodes.list(), &pods, &replace_in, now);
+        let revisions = self.history.of(&*set);
+        let plan = plan::plan(
+            &set,
+            hash,
+            &self.nodes.list(),
+            &history::relabeled(&pods, &revisions, &newest),
+            &replace_in,
+            now,
+        );
         let old = set.status.clone().unwrap_or_default();
         plan.delete.iter().for_each(|pod| self.tell_exit(&set, pod));
         let deleted = self.pods.delete(&*set, plan.delete).await;
@@ -138,7 +144,6 @@ impl Reconciler for DaemonSetController {
             Ok(()) => {}
         }
         let hashes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
-        let revisions = self.history.of(&*set);
         let live = revisions.iter().filter(|revision| hashes.contains(history::hash_of(revision)));
         let live: BTreeSet<String> = live.map(|revision| revision.name().to_owned()).collect();
         // Unlike a StatefulSet's limit, this one also counts the old revisions that are in use.

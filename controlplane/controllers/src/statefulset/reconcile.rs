@@ -20,7 +20,7 @@ use crate::{
     common::{
         clock,
         history::{self, History, REVISION_LABEL},
-        owned_pods::{owners_by_metadata, owners_of, OwnedPods},
+        owned_pods::{owners_of, OwnedPods},
         ownership,
         pods::phase,
         selector,
@@ -44,16 +44,14 @@ impl StatefulSetController {
         let pods = OwnedPods::new(&client, informers, "statefulset-controller");
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), sets.clone());
         let history = History::new(&client, informers).with_hash_label(history::HASH_LABEL);
-        let (revisions, of_revision) = (history.store().clone(), sets.clone());
+        let revisions = history.store().clone();
         let claims = informers.store::<PersistentVolumeClaim>();
         let (all_claims, of_claim) = (claims.clone(), sets.clone());
         let this = Self { client, sets: sets.clone(), claims, pods, history };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&sets)
-            .watch_mapped(&revisions, move |one| {
-                owners_by_metadata(&one.metadata, &of_revision, |set| selector::of(&set.spec.selector))
-            })
+            .watch_mapped(&revisions, history::owners_in(&sets, |set| selector::of(&set.spec.selector)))
             .watch_mapped(&all, move |pod| {
                 let mut keys = owners_of(pod, &of_pod, |set| selector::of(&set.spec.selector));
                 // A set may wait for the name of a pod that is not its own.
