@@ -67,8 +67,8 @@ struct StoreSource<T, F> {
     own: bool,
     /// Changes within this time lead to one reconciliation.
     gathered: Duration,
-    /// Whether an update matters, given the old and the new object.
-    matters: fn(&T, &T) -> bool,
+    /// See [`Controller::watch_changes`].
+    matters: Option<fn(&T, &T) -> bool>,
 }
 
 impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T, F> {
@@ -82,7 +82,7 @@ impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T
             loop {
                 match changes.next().await {
                     StoreEvent::Added(object) | StoreEvent::Deleted(object) => self.enqueue(&object, queue),
-                    StoreEvent::Updated { old, new } if !(self.matters)(&old, &new) => {}
+                    StoreEvent::Updated { old, new } if self.matters.is_some_and(|matters| !matters(&old, &new)) => {}
                     StoreEvent::Updated { old, new } => {
                         self.enqueue(&old, queue);
                         self.enqueue(&new, queue);
@@ -96,6 +96,9 @@ impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T
 
     fn enqueue_all<'a>(&'a self, queue: &'a WorkQueue) -> BoxFuture<'a, ()> {
         async move {
+            if self.matters.is_some() {
+                return;
+            }
             let mut yielder = Yielder::default();
             for object in self.store.list() {
                 self.enqueue(&object, queue);
@@ -111,6 +114,10 @@ impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T
 }
 
 impl<T: Object, F: Fn(&T) -> Vec<String>> StoreSource<T, F> {
+    fn new(store: &Store<T>, keys: F) -> Self {
+        Self { store: store.clone(), keys, own: false, gathered: Duration::ZERO, matters: None }
+    }
+
     fn enqueue(&self, object: &T, queue: &WorkQueue) {
         match contain(|| (self.keys)(object)) {
             Ok(keys) => {
@@ -160,7 +167,7 @@ impl Controller {
 
     /// Reconciles each object of the store under its own key when it changes.
     pub fn watch<T: Object>(self, store: &Store<T>) -> Self {
-        self.source(store, |object: &T| vec![object.key()], true, Duration::ZERO)
+        self.watch_some(store, |_| true)
     }
 
     /// Begins only once the store has synced; its changes cause no reconciliation.
@@ -175,7 +182,7 @@ impl Controller {
         concerns: impl Fn(&T) -> bool + Send + Sync + 'static,
     ) -> Self {
         let key = move |object: &T| if concerns(object) { vec![object.key()] } else { Vec::new() };
-        self.source(store, key, true, Duration::ZERO)
+        self.source(StoreSource { own: true, ..StoreSource::new(store, key) })
     }
 
     /// Reconciles `keys(object)` when an object of the store is added, changed (old and new state count) or
@@ -185,7 +192,7 @@ impl Controller {
         store: &Store<T>,
         keys: impl Fn(&T) -> Vec<String> + Send + Sync + 'static,
     ) -> Self {
-        self.source(store, keys, false, Duration::ZERO)
+        self.source(StoreSource::new(store, keys))
     }
 
     /// [`Self::watch_mapped`] with a short delay, so that changes of many objects at almost the same time are
@@ -195,34 +202,22 @@ impl Controller {
         store: &Store<T>,
         keys: impl Fn(&T) -> Vec<String> + Send + Sync + 'static,
     ) -> Self {
-        self.source(store, keys, false, Duration::from_millis(GATHER_MS))
+        self.source(StoreSource { gathered: Duration::from_millis(GATHER_MS), ..StoreSource::new(store, keys) })
     }
 
-    /// [`Self::watch_mapped`], which ignores an update unless `matters(old, new)`.
-    pub fn watch_filtered<T: Object>(
-        mut self,
+    /// [`Self::watch_mapped`] for a costly mapping. It ignores an update unless `matters(old, new)`, and maps nothing at
+    /// the start or after missed events, so `keys` must name objects of a store that is passed to [`Self::watch`].
+    pub fn watch_changes<T: Object>(
+        self,
         store: &Store<T>,
         matters: fn(&T, &T) -> bool,
         keys: impl Fn(&T) -> Vec<String> + Send + Sync + 'static,
     ) -> Self {
-        self.sources.push(Box::new(StoreSource {
-            store: store.clone(),
-            keys,
-            own: false,
-            gathered: Duration::ZERO,
-            matters,
-        }));
-        self
+        self.source(StoreSource { matters: Some(matters), ..StoreSource::new(store, keys) })
     }
 
-    fn source<T: Object>(
-        mut self,
-        store: &Store<T>,
-        keys: impl Fn(&T) -> Vec<String> + Send + Sync + 'static,
-        own: bool,
-        gathered: Duration,
-    ) -> Self {
-        self.sources.push(Box::new(StoreSource { store: store.clone(), keys, own, gathered, matters: |_, _| true }));
+    fn source(mut self, source: impl Source + 'static) -> Self {
+        self.sources.push(Box::new(source));
         self
     }
 

@@ -1,7 +1,7 @@
 //! The logic that Endpoints and EndpointSlices share: which pods and ports stand behind a Service.
 
 use k8s_openapi::{
-    api::core::v1::{ObjectReference, Pod, Service, ServicePort},
+    api::core::v1::{Node, ObjectReference, Pod, Service, ServicePort},
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use keelstone_client::{Object, Store};
@@ -24,12 +24,12 @@ pub struct Port {
 
 /// The pods that a Service selects by `spec.selector`; `None` if its endpoints are not this controller's task.
 pub fn selector_of(service: &Service) -> Option<LabelSelector> {
-    let spec = service.spec.as_ref()?;
-    let labels = spec.selector.as_ref().filter(|selector| !selector.is_empty())?;
-    if spec.type_.as_deref() == Some("ExternalName") {
-        return None;
-    }
-    Some(LabelSelector::from_map(&serde_json::to_value(labels).unwrap_or_default()))
+    Some(LabelSelector::from_map(&serde_json::to_value(selected_labels(service)?).unwrap_or_default()))
+}
+
+fn selected_labels(service: &Service) -> Option<&BTreeMap<String, String>> {
+    let spec = service.spec.as_ref().filter(|spec| spec.type_.as_deref() != Some("ExternalName"))?;
+    spec.selector.as_ref().filter(|selector| !selector.is_empty())
 }
 
 pub fn is_headless(service: &Service) -> bool {
@@ -109,9 +109,22 @@ fn named_ports(pod: &Pod) -> BTreeMap<(&str, &str), i32> {
 
 /// The Services that a pod may stand behind.
 pub fn services_of(pod: &Pod, services: &Store<Service>) -> Vec<String> {
-    let labels = pod.metadata.labels.as_ref();
-    let matches = |service: &Service| selector_of(service).is_some_and(|s| selector::matches(&s, labels));
+    let matches = |service: &Service| selected_labels(service).is_some_and(|labels| selector::has_labels(pod, labels));
     services.list_in(pod.namespace()).iter().filter(|service| matches(service)).map(|service| service.key()).collect()
+}
+
+/// Maps each node that `matters` to the keys of the Services that have pods on it.
+pub(crate) fn services_on(
+    pods: &Store<Pod>,
+    services: &Store<Service>,
+    matters: fn(&Node) -> bool,
+) -> impl Fn(&Node) -> Vec<String> {
+    pods::add_indexes(pods);
+    let (pods, services) = (pods.clone(), services.clone());
+    move |node| {
+        let on_node = if matters(node) { pods.by_index(pods::BY_NODE, node.name()) } else { Vec::new() };
+        on_node.iter().flat_map(|pod| services_of(pod, &services)).collect()
+    }
 }
 
 /// A Service's labels without the labels that controllers own.

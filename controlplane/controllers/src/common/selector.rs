@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as ApiSelector;
+use keelstone_client::Object;
 use keelstone_machinery::selector::LabelSelector;
 
 /// A workload's selector. One that cannot be read selects nothing: a controller must not act on a guess.
@@ -18,4 +19,9 @@ pub fn of(selector: &ApiSelector) -> LabelSelector {
 /// Whether a selector matches an object's labels.
 pub fn matches(selector: &LabelSelector, labels: Option<&BTreeMap<String, String>>) -> bool {
     selector.matches_by(|key| labels?.get(key).map(String::as_str))
+}
+
+/// Whether an object has all of the `wanted` labels. It builds no selector, so it can run for each pair of objects.
+pub(crate) fn has_labels(object: &impl Object, wanted: &BTreeMap<String, String>) -> bool {
+    wanted.iter().all(|(key, value)| object.label(key) == Some(value))
 }

@@ -19,12 +19,7 @@ pub fn is_node(nodes: &Store<Node>, name: &str) -> bool {
 
 /// Maps a node to the keys of the Services that have pods on it, if it is unreachable.
 pub fn services_on(pods: &Store<Pod>, services: &Store<Service>) -> impl Fn(&Node) -> Vec<String> {
-    pods::add_indexes(pods);
-    let (pods, services) = (pods.clone(), services.clone());
-    move |node| {
-        let on_node = if is_unreachable(node) { pods.by_index(pods::BY_NODE, node.name()) } else { Vec::new() };
-        on_node.iter().flat_map(|pod| endpoints::services_of(pod, &services)).collect()
-    }
+    endpoints::services_on(pods, services, is_unreachable)
 }
 
 /// Replaces each ready pod of an unreachable node by a copy that is not ready, if ready pods of other nodes serve all its

@@ -58,7 +58,9 @@ impl DisruptionController {
             .watch(&this.budgets)
             .watch_gathered(&this.pods, move |pod| {
                 let selects = |budget: &Arc<PodDisruptionBudget>| {
-                    selector::matches(&selector_of(budget), pod.metadata.labels.as_ref())
+                    let labels = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref()?.match_labels.as_ref());
+                    labels.is_none_or(|labels| selector::has_labels(pod, labels))
+                        && selector::matches(&selector_of(budget), pod.metadata.labels.as_ref())
                 };
                 budgets.list_in(pod.namespace()).iter().filter(|b| selects(b)).map(|b| b.key()).collect()
             })

@@ -16,7 +16,7 @@ use super::{
     topology,
 };
 use crate::{
-    common::{endpoints, pods::BY_NODE, selector, unreachable},
+    common::{endpoints, selector, unreachable},
     constants::{CONTROLLER_WORKERS, TOPOLOGY_RECHECK_S},
 };
 
@@ -55,18 +55,12 @@ impl EndpointSliceController {
             let services = services.clone();
             move |pod: &Pod| endpoints::services_of(pod, &services)
         };
-        let of_zone = {
-            let (pods, of_pod) = (pods.clone(), of_pod.clone());
-            move |node: &Node| match node.label(ZONE_LABEL) {
-                Some(_) => pods.by_index(BY_NODE, node.name()).iter().flat_map(|pod| of_pod(pod)).collect(),
-                None => Vec::new(),
-            }
-        };
+        let of_zone = endpoints::services_on(&pods, &services, |node| node.label(ZONE_LABEL).is_some());
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&services)
             .watch_gathered(&pods, of_pod)
-            .watch_filtered(&nodes, |old, new| old.label(ZONE_LABEL) != new.label(ZONE_LABEL), of_zone)
+            .watch_changes(&nodes, |old, new| old.label(ZONE_LABEL) != new.label(ZONE_LABEL), of_zone)
             .watch_mapped(&nodes, unreachable::services_on(&pods, &services))
             .watch_mapped(&slices, |slice: &EndpointSlice| service_of(slice).into_iter().collect())
     }
