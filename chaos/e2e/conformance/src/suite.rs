@@ -151,7 +151,8 @@ impl Suite {
             why = interruption() => {
                 println!("{}: the tests that run are ended", why?);
                 self.interrupted.set(true);
-                shell(&["kill", "-INT", &group.to_string()])?;
+                // Ginkgo does not forward the signal to the processes that run the tests.
+                shell(&["kill", "-INT", "--", &format!("-{group}")])?;
                 let _ = tokio::time::timeout(Duration::from_secs(LAST_WORDS_S_MAX), suite.wait()).await;
             }
         }
