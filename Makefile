@@ -253,7 +253,7 @@ real-short: build-chaos
 
 ## Run the checks that take too long for `make test`
 nightly: build-chaos
-	@$(call with-summary,sim model madsim differential bugs chaos e2e e2e-long)
+	@$(call with-summary,sim model madsim differential wakeups bugs chaos e2e e2e-long)
 
 ## Run the release's checklist in parts that can be resumed, and write one table
 ## Options: PARTS="a b" (run these again) SKIP='reason' (for PARTS)

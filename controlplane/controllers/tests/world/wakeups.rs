@@ -12,7 +12,11 @@ use futures::future::try_join_all;
 use keelstone_client::{CancellationToken, DeleteOptions, Propagation};
 use keelstone_controllers::ControllersConfig;
 use keelstone_env::{Env, WallClock};
-use keelstone_parity::{alike, controllers::Churn};
+use keelstone_parity::{
+    alike::{self, Difference},
+    controllers::Churn,
+};
+use keelstone_world::SeededRandom;
 use serde_json::{json, Value};
 use tokio::time::sleep;
 
@@ -26,6 +30,8 @@ const REST: Duration = Duration::from_secs(35);
 const FIRST_PASS: Duration = Duration::from_secs(2);
 /// Of one leader, to one path.
 const REQUESTS_MAX: usize = 1_000;
+/// The test deletes this object, so that each new leader has something to do.
+const CANARY: &str = "serviceaccounts default/default";
 
 /// No deadline passes while a new leader starts.
 struct Stopped;
@@ -62,7 +68,7 @@ impl Leader {
 
 #[test]
 fn a_new_leader_finds_no_work_after_a_few_steps() {
-    assert_eq!(missed_changes(0..14, 4), 0, "see the programs above");
+    assert_eq!(missed_changes(0..Churn::topics(), 4), 0, "see the programs above");
 }
 
 #[test]
@@ -100,6 +106,26 @@ async fn a_deleted_revision_is_created_again_and_a_copy_changes_no_number() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_duplicate_revision_with_another_hash_replaces_no_pod_of_a_daemon_set() {
+    let world = World::start().await;
+    Leader::start(&world);
+    world.node("n").await;
+    let mut set = deployment("w", 0, "v1");
+    set["kind"] = "DaemonSet".into();
+    world.create("daemonsets", set).await.unwrap();
+    sleep(REST).await;
+    let pods = world.names("pods", "default").await;
+    let mut copy = world.list("controllerrevisions", "default").await.remove(0);
+    (copy["metadata"]["name"], copy["revision"]) = ("w-other".into(), 2.into());
+    copy["metadata"]["labels"]["controller-revision-hash"] = "other".into();
+    copy["metadata"]["resourceVersion"].take();
+    world.create("controllerrevisions", copy).await.unwrap();
+    sleep(REST).await;
+    assert_eq!(world.names("pods", "default").await, pods);
+    assert_eq!(world.list("daemonsets", "default").await[0]["status"]["updatedNumberScheduled"], 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_object_that_waits_for_itself_causes_no_busy_loop() {
     let world = World::start_in(Env::os()).await;
     let leader = Leader::start(&world);
@@ -115,7 +141,8 @@ async fn an_object_that_waits_for_itself_causes_no_busy_loop() {
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn missed_changes(seeds: Range<u32>, steps: usize) -> usize {
     println!("cluster {}, with the seeds {seeds:?}", seeds.start / PROGRAMS);
-    let world = World::start_in(Env::os().with_wall(Arc::new(Stopped))).await;
+    let random = Arc::new(SeededRandom::new(seeds.start.into()));
+    let world = World::start_in(Env::os().with_wall(Arc::new(Stopped)).with_random(random)).await;
     let mut programs = try_join_all(seeds.map(|seed| Churn::begin(&world.client, seed))).await.unwrap();
     let (mut leader, mut missed) = (Leader::start(&world), 0);
     sleep(FIRST_PASS).await;
@@ -132,21 +159,33 @@ async fn missed_changes(seeds: Range<u32>, steps: usize) -> usize {
         }
         sleep(FIRST_PASS).await;
         let before = world.objects().await;
+        world.delete("serviceaccounts", "default", "default", DeleteOptions::default()).await;
         leader = Leader::start(&world);
         sleep(FIRST_PASS).await;
         let after = world.objects().await;
+        assert!(after.contains_key(CANARY), "the new leader has not started");
         let keys = before.keys().chain(after.keys().filter(|key| !before.contains_key(*key)));
-        // The status of a DeviceTaintRule counts the evictions of the current leader.
-        let is_recounted = |key: &str| before.get(key).is_some_and(|old| old.to_string().contains("since starting"));
-        for key in keys.filter(|key| before.get(*key) != after.get(*key) && !is_recounted(key)) {
+        for key in keys.filter(|key| before.get(*key) != after.get(*key) && *key != CANARY) {
+            let [old, new] = [&before, &after].map(|objects| shown(objects.get(key)));
+            let differences = alike::between(&old, &new);
+            if is_recount(&differences) {
+                continue;
+            }
             missed += 1;
             println!("A new leader has written {key} (ours: before, theirs: after):");
-            let [old, new] = [&before, &after].map(|objects| shown(objects.get(key)));
-            alike::between(&old, &new).iter().for_each(|difference| println!("{difference}"));
+            differences.iter().for_each(|difference| println!("{difference}"));
             println!("{}", program_of(key));
         }
     }
     missed
+}
+
+/// The status of a DeviceTaintRule counts the evictions of the current leader.
+fn is_recount(differences: &[Difference]) -> bool {
+    let has = |one: &Difference, part| one.to_string().contains(part);
+    let parts = ["since starting", "/conditions/0/reason", "/resourceVersion"];
+    differences.iter().any(|one| has(one, parts[0]))
+        && differences.iter().all(|one| parts.iter().any(|part| has(one, part)))
 }
 
 fn shown(object: Option<&Value>) -> Value {

@@ -22,6 +22,8 @@ use crate::{
 /// Stands for the namespace in a template. Only the names of cluster-scoped objects start with it.
 const NAMESPACE: &str = "NS";
 const DELETION_CHANCE: f64 = 0.3;
+/// The chance that an object which a controller may have created is copied instead of changed.
+const COPY_CHANCE: f64 = 0.25;
 /// The chance that a write follows another one before the controllers have reacted.
 const BURST_CHANCE: f64 = 0.3;
 
@@ -45,7 +47,12 @@ pub struct Churn {
 }
 
 impl Churn {
-    /// Creates the program's namespace. Consecutive seeds have different topics.
+    /// This many consecutive seeds cover all topics.
+    pub fn topics() -> u32 {
+        u32::try_from(TOPICS.len()).unwrap_or(u32::MAX)
+    }
+
+    /// Creates the program's namespace.
     ///
     /// # Errors
     /// If that fails.
@@ -83,6 +90,10 @@ impl Churn {
             let all = api.list_all(&ListOptions::default()).await?.items;
             let own = all.iter().filter(|one| one.0.to_string().contains(&self.namespace));
             let Some(existing) = own.choose(&mut self.random) else { return Ok(()) };
+            if self.random.random_bool(COPY_CHANCE) {
+                self.copy(&api, existing.0.clone()).await;
+                return Ok(());
+            }
             object["metadata"]["name"] = existing.name().into();
         }
         let name = meta::name(&object);
@@ -111,6 +122,19 @@ impl Churn {
         }
         self.write_status(&api, &object).await;
         Ok(())
+    }
+
+    /// The copy has the same owners. That of a ControllerRevision has a higher number.
+    async fn copy(&mut self, api: &DynamicApi, mut object: Value) {
+        let name = meta::name(&object).to_owned();
+        object["metadata"]["name"] = format!("{name}0").into();
+        object["metadata"]["resourceVersion"].take();
+        if let Some(number) = object["revision"].as_i64() {
+            object["revision"] = (number + 1).into();
+        }
+        if let Ok(copy) = api.create(&object.into()).await {
+            self.history += &format!("copy {} {name} to {}\n", meta::kind(&copy.0), copy.name());
+        }
     }
 
     async fn write_status(&mut self, api: &DynamicApi, object: &Value) {
