@@ -33,7 +33,7 @@ const VOLUMES: [&str; 3] = ["a", "b", "c"];
 pub(super) type Cached = (&'static str, Arc<DynamicObject>);
 
 pub struct Cluster {
-    client: Client,
+    pub(super) client: Client,
     informers: Vec<(&'static str, Informer<DynamicObject>)>,
 }
 
@@ -52,11 +52,7 @@ impl Cluster {
     /// The API of one of [`KINDS`], or of any kind of the core group.
     pub(super) fn api(&self, kind: &str, namespace: &str) -> DynamicApi {
         let api_version = KINDS.iter().find(|(known, _)| *known == kind).map_or("v1", |(_, api_version)| api_version);
-        self.api_of(api_version, kind).within(if kind == "PersistentVolume" { "" } else { namespace })
-    }
-
-    pub(super) fn api_of(&self, api_version: &str, kind: &str) -> DynamicApi {
-        api_of(&self.client, api_version, kind)
+        api_of(&self.client, api_version, kind).within(if kind == "PersistentVolume" { "" } else { namespace })
     }
 
     /// The objects of the namespace, and these nodes.

@@ -236,6 +236,38 @@ mod tests {
     }
 
     #[test]
+    fn a_resumed_deployment_is_excused_only_if_it_can_create_no_pod() {
+        let with_reason = |reason| json!({"status": {"conditions": [{"reason": reason}]}});
+        let explained = |reason, ours: &str| {
+            let theirs =
+                state(&[("Deployment", with_reason("DeploymentResumed")), ("ReplicaSet", with_reason(reason))]);
+            explain(
+                &generate::program(1),
+                &theirs,
+                &[Difference { at: "/Deployment w".into(), ours: Some(ours.into()), theirs: None }],
+            )
+        };
+        assert_eq!(explained("FailedCreate", "True, under way"), Some(RESUMED));
+        assert_eq!([explained("FailedCreate", "False"), explained("", "True, under way")], [None; 2]);
+    }
+
+    #[test]
+    fn only_a_dependent_that_is_added_to_a_waiting_owner_may_be_deleted_earlier() {
+        let explained = |step, finalizer, ours| {
+            let theirs = state(&[("Secret", json!({"metadata": {"name": "w", "finalizers": [finalizer]}}))]);
+            let program = Program { steps: vec![step], ..generate::program(1) };
+            explain(&program, &theirs, &[Difference { at: "/Secret a".into(), ours, theirs: Some(true.into()) }])
+        };
+        let added = || Step::CreateOwned(Value::Null);
+        assert_eq!(explained(added(), "foregroundDeletion", None), Some(LATE));
+        assert_eq!(explained(added(), "foregroundDeletion", Some(false.into())), None);
+        assert_eq!(
+            [explained(added(), "orphan", None), explained(Step::Recreate, "foregroundDeletion", None)],
+            [None; 2]
+        );
+    }
+
+    #[test]
     fn an_intended_difference_needs_its_state_and_hides_no_other() {
         let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
         let expiring = json!({"spec": {"ttlSecondsAfterFinished": 0}, "status": stuck["status"]});

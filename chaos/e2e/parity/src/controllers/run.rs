@@ -10,7 +10,7 @@ use serde_json::{json, Value};
 use tokio::time::{sleep, Instant};
 
 use super::{
-    cluster::Cluster,
+    cluster::{api_of, Cluster},
     kubelet,
     program::{Dependents, PodEvent, Program, Report, Step},
     state::{Names, State},
@@ -183,9 +183,16 @@ impl<'a> Run<'a> {
         {
             self.poke(state, "StatefulSet").await?;
         }
-        // It looks at a claim only every 15 s when volumes change.
-        if meta::kind(workload) == "PersistentVolumeClaim" && !matches!(step, Step::Delete(_)) {
-            self.poke(state, "PersistentVolumeClaim").await?;
+        // It looks at a claim only every 15 s when volumes change, and at a volume when a pending claim is deleted.
+        if meta::kind(workload) == "PersistentVolumeClaim" {
+            if !matches!(step, Step::Delete(_)) {
+                self.poke(state, "PersistentVolumeClaim").await?;
+            }
+            let is_reserved =
+                |one: &&Value| one["status"]["phase"] != "Bound" && one["spec"]["claimRef"]["uid"].is_string();
+            for volume in state.objects("PersistentVolume").filter(is_reserved) {
+                self.poke_one("PersistentVolume", meta::name(volume)).await?;
+            }
         }
         Ok(())
     }
@@ -291,7 +298,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.last_heartbeat = Some(Instant::now());
-        let leases = self.cluster.api_of("coordination.k8s.io/v1", "Lease").within("kube-node-lease");
+        let leases = api_of(&self.cluster.client, "coordination.k8s.io/v1", "Lease").within("kube-node-lease");
         let now = meta::now_micro_time(leases.client().env().wall_now());
         let options = PatchOptions { field_manager: Some("kubelet".into()), ..PatchOptions::default() };
         for name in &self.nodes {

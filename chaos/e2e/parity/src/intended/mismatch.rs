@@ -194,7 +194,9 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn scales_below_zero(&self) -> bool {
+        // A webhook may refuse the Scale or remove its number.
         self.has_mutators
+            && (self.codes.1 >= 400 || self.theirs["kind"] == "Scale" && self.theirs["spec"]["replicas"].is_null())
             && self.ours["details"]["kind"] == "Scale"
             && all_causes(self.ours, |cause| text(&cause["message"]).starts_with("Invalid value: -"))
     }

@@ -7,16 +7,20 @@ use crate::{alike::Difference, program::Step};
 
 /// Whether two responses to a request differ in an intended way. An object counts as a 200.
 fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
+    is_intended_after(&[], title, body, ours, theirs)
+}
+
+fn is_intended_after(earlier: &[Step], title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
     let code = |answer: &Value| answer["code"].as_u64().map_or(200, |code| u16::try_from(code).unwrap());
     let mismatch = Mismatch {
         step: &Step { title: title.into(), body: body.clone(), ..Step::default() },
-        earlier: &[],
+        earlier,
         codes: (code(ours), code(theirs)),
         ours,
         theirs,
         before: &Value::Null,
         definition: &Value::Null,
-        has_mutators: false,
+        has_mutators: earlier.iter().any(|step| step.body["kind"] == "MutatingWebhookConfiguration"),
         differences: &[Difference { at: "/body".into(), ours: Some(ours.clone()), theirs: Some(theirs.clone()) }],
     };
     explain(&mismatch).is_some()
@@ -76,5 +80,33 @@ fn a_mistyped_kind_is_excused_only_where_the_write_discards_it() {
     assert_eq!(
         ["apply status", "update"].map(|title| is_intended(title, &Value::Null, &json!({}), &theirs)),
         [true, false]
+    );
+}
+
+#[test]
+fn a_negative_scale_is_excused_only_if_kubernetes_does_not_store_it() {
+    let webhook = [Step { body: json!({"kind": "MutatingWebhookConfiguration"}), ..Step::default() }];
+    let mut ours = invalid("spec.replicas", "Invalid value: -1");
+    ours["details"]["kind"] = "Scale".into();
+    let is_excused = |earlier, spec| {
+        is_intended_after(earlier, "scale", &Value::Null, &ours, &json!({"kind": "Scale", "spec": spec}))
+    };
+    assert!(is_excused(&webhook, json!({})));
+    assert!(!is_excused(&webhook, json!({"replicas": -1})) && !is_excused(&[], json!({})));
+}
+
+#[test]
+fn a_dry_run_is_excused_only_if_it_removes_the_garbage_collectors_last_finalizer() {
+    let orphaned = [Step { body: json!({"propagationPolicy": "Orphan"}), ..Step::default() }];
+    let is_excused = |earlier, options: &Value, finalizers: &[&str]| {
+        let theirs = json!({"metadata": {"name": "a", "finalizers": finalizers}});
+        is_intended_after(earlier, "delete", options, &json!({"status": "Success"}), &theirs)
+    };
+    let dry = json!({"dryRun": ["All"]});
+    assert!(is_excused(&orphaned, &dry, &[]));
+    assert!(
+        !is_excused(&orphaned, &dry, &["a/b"])
+            && !is_excused(&orphaned, &json!({}), &[])
+            && !is_excused(&[], &dry, &[])
     );
 }
