@@ -16,13 +16,19 @@ use keelstone_checkers::{
     untouched::{Crash, Sample},
     Violation,
 };
+use keelstone_env::Env;
 use keelstone_world::EPOCH_UNIX_S;
 
 use super::{workloads::odd, Worker};
-use crate::clock::moment_us;
+use crate::{
+    clock::moment_us,
+    simulation::{Shared, Stage},
+};
 
 /// The end of the id of an invented container.
 const INVENTED: &str = "-invented";
+const SLOW_CALLS_PERCENT: u64 = 30;
+const SLOW_CALL_MS_MAX: u64 = 2_000;
 
 /// A container that runs.
 pub struct Running {
@@ -43,7 +49,7 @@ fn unix_ns(now: Duration) -> i64 {
 }
 
 /// The containers that run on all machines at this simulated time.
-fn running_at(workers: &[Worker], now: Duration) -> Vec<Running> {
+pub fn running_at(workers: &[Worker], now: Duration) -> Vec<Running> {
     let mut all = Vec::new();
     for worker in workers {
         for sandbox in worker.machine.sandboxes(unix_ns(now)) {
@@ -65,15 +71,15 @@ pub fn running(workers: &[Worker]) -> Vec<Running> {
 ///
 /// # Errors
 /// Two that do.
-pub fn check_identities(workers: &[Worker], now: Duration) -> Result<(), Violation> {
+pub fn check_identities(running: &[Running], now: Duration) -> Result<(), Violation> {
     let now_us = now.as_micros() as u64;
-    let ran = |running: Running| Ran {
+    let ran = |running: &Running| Ran {
         identity: format!("{}/{}", running.pod.namespace, running.pod.name),
         run: format!("{} on {}", running.pod.uid, running.node),
         start_us: now_us,
         end_us: now_us,
     };
-    let sound = running_at(workers, now).into_iter().filter(|running| running.pod.namespace != odd::NAMESPACE);
+    let sound = running.iter().filter(|running| running.pod.namespace != odd::NAMESPACE);
     identity::check(&sound.map(ran).collect::<Vec<_>>())
 }
 
@@ -112,15 +118,25 @@ impl Started {
     }
 }
 
-/// A hollow runtime that notes what it starts.
+/// A hollow runtime that notes what it starts, and is sometimes slow.
 pub struct Noting {
     pub runtime: HollowRuntime,
     pub started: Started,
     /// The planted defect: it reports each container under an id that it never started.
     pub invents: bool,
+    pub env: Env,
+    pub shared: Shared,
 }
 
 impl Noting {
+    /// A pod can change or be deleted while a real runtime works on it.
+    async fn delay(&self) {
+        let random = self.env.random();
+        if self.shared.stage() == Stage::Load && random.below(100) < SLOW_CALLS_PERCENT {
+            tokio::time::sleep(Duration::from_millis(random.below(SLOW_CALL_MS_MAX))).await;
+        }
+    }
+
     /// The id that the agent is told for a container of the machine.
     fn told(&self, id: &str) -> String {
         format!("{id}{}", if self.invents { INVENTED } else { "" })
@@ -155,6 +171,7 @@ impl Runtime for Noting {
     }
 
     async fn start_sandbox(&self, spec: &SandboxSpec) -> Result<String, RuntimeError> {
+        self.delay().await;
         self.runtime.start_sandbox(spec).await
     }
 
@@ -172,12 +189,14 @@ impl Runtime for Noting {
         sandbox: &SandboxSpec,
         spec: &ContainerSpec,
     ) -> Result<String, RuntimeError> {
+        self.delay().await;
         let id = self.runtime.start_container(sandbox_id, sandbox, spec).await?;
         self.started.note(&sandbox.pod.uid, &id);
         Ok(self.told(&id))
     }
 
     async fn stop_container(&self, id: &str, grace: Duration) -> Result<(), RuntimeError> {
+        self.delay().await;
         self.runtime.stop_container(real(id), grace).await
     }
 

@@ -153,11 +153,13 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
     let mut nemesis = Nemesis::new(seed, hosts, members.clone(), plan.faults.clone()).on_power_loss(move |host| {
         placed.get(host).into_iter().flatten().for_each(|worker| worker.machine.power_off());
     });
-    let mut machines_at = Duration::ZERO;
+    let (mut machines_at, mut last_running) = (Duration::ZERO, BTreeMap::new());
     let driven = simulation::drive(&mut sim, &mut nemesis, shared, |now| {
         if now >= machines_at {
             machines_at = now + MACHINES_INTERVAL;
-            machines::check_identities(&scenario.workers, now)?;
+            let running = machines::running_at(&scenario.workers, now);
+            machines::check_identities(&running, now)?;
+            last_running.extend(running.into_iter().map(|one| (one.pod.uid, now)));
         }
         members.observe(now)
     });
@@ -167,7 +169,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
     [report.known, report.failed, report.unknown] = scenario.effort.counts();
     report.operations = report.known + report.failed + report.unknown;
     report.history = scenario.history.lock().expect("the tasks have ended").clone();
-    scenario.check(driven, leaders, &leaders.acting(nemesis.crashes(), sim.elapsed()))
+    scenario.check(driven, leaders, &leaders.acting(nemesis.crashes(), sim.elapsed()), &last_running)
 }
 
 impl Scenario {
@@ -177,6 +179,7 @@ impl Scenario {
         driven: Result<(), Violation>,
         leaders: &Leaders,
         acting: &[leadership::Acting],
+        last_running: &BTreeMap<String, Duration>,
     ) -> Result<(), Violation> {
         let history = self.history.lock().expect("the tasks have ended").clone();
         // A broken history says more than the end of a host that it led to.
@@ -197,6 +200,8 @@ impl Scenario {
         overcommit::check(&sound)?;
         eviction::check(&sound, |revision| self.members.time_of(revision), POD_STAYS_MIN)?;
         ran::check(&sound, &self.started())?;
+        let ended = ran::check_ends(&sound, |revision| self.members.time_of(revision) + lag, last_running)?;
+        (0..ended).for_each(|_| self.shared.saw("pods_ended"));
         workloads::all().iter().try_for_each(|workload| workload.check(&changes))?;
         let routes = self.routes.lock().expect("the hosts have ended");
         routes::check(&routes, &sound, |revision| self.members.time_of(revision), node_services::STALE_MAX)?;

@@ -53,7 +53,13 @@ pub async fn serve(setup: WorkerSetup, shared: Shared) -> turmoil::Result {
         let client = Client::tcp(&env, options)?.named("kubelet");
         let prefix = format!("10.88.{}", worker.index);
         let runtime = HollowRuntime::new(env.clone(), worker.machine.clone(), &prefix);
-        let runtime = Arc::new(Noting { runtime, started: worker.started.clone(), invents: setup.invents });
+        let runtime = Arc::new(Noting {
+            runtime,
+            started: worker.started.clone(),
+            invents: setup.invents,
+            env: env.clone(),
+            shared: shared.clone(),
+        });
         agents.push(Agent::start(env, config(&setup, worker), client, runtime).await?);
         shared.saw("agent_starts");
     }
