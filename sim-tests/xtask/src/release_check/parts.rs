@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::released::names::make_targets;
 
-/// Names, and the arguments of `make`. The suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 26] = [
+/// Names, and the arguments of `make`. The other suites of `make e2e` and `make bench` follow.
+const CHECKS: [(&str, &str); 27] = [
     ("test", "test"),
     ("audit", "audit"),
     ("conformance", "conformance"),
@@ -34,6 +34,8 @@ const CHECKS: [(&str, &str); 26] = [
     ("chaos-operator", "chaos-operator"),
     ("mixed-masters", "mixed-masters"),
     ("failover", "failover"),
+    // On two cores, Kubernetes does not finish the default size.
+    ("bench-scale", "bench-scale FLAGS=--pods=3000"),
 ];
 /// Stands for the first digits of seeds.
 const SEED_PREFIX: char = '@';
