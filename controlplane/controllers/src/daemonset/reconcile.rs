@@ -121,15 +121,8 @@ impl Reconciler for DaemonSetController {
         let hash = history::hash_of(&newest);
         let replace_in = |node: &str| self.replace_in(&set, node);
         let now = clock::now(self.client.env());
-        let revisions = self.history.of(&*set);
-        let plan = plan::plan(
-            &set,
-            hash,
-            &self.nodes.list(),
-            &history::relabeled(&pods, &revisions, &newest),
-            &replace_in,
-            now,
-        );
+        let relabeled = history::relabeled(&pods, &self.history.of(&*set), &newest);
+        let plan = plan::plan(&set, hash, &self.nodes.list(), &relabeled, &replace_in, now);
         let old = set.status.clone().unwrap_or_default();
         plan.delete.iter().for_each(|pod| self.tell_exit(&set, pod));
         let deleted = self.pods.delete(&*set, plan.delete).await;
@@ -144,6 +137,8 @@ impl Reconciler for DaemonSetController {
             Ok(()) => {}
         }
         let hashes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
+        // The cache may have received the newest revision during the writes above.
+        let revisions = self.history.of(&*set);
         let live = revisions.iter().filter(|revision| hashes.contains(history::hash_of(revision)));
         let live: BTreeSet<String> = live.map(|revision| revision.name().to_owned()).collect();
         // Unlike a StatefulSet's limit, this one also counts the old revisions that are in use.
