@@ -33,6 +33,9 @@ pub(crate) const GZIP_ABOVE_BYTES: usize = 128 * 1024;
 /// Smaller pieces of a gzip stream are sent uncompressed. So a watch pays for its list and for a backlog, but not for
 /// each single event.
 pub(crate) const GZIP_PIECE_BYTES_MIN: usize = WATCH_JOINED_BYTES_MAX;
+/// A larger piece is compressed only if the sample at its start shrinks to this share of its size.
+pub(crate) const GZIP_SAMPLE_PERCENT_MAX: usize = 75;
+pub(crate) const GZIP_SAMPLE_BYTES: usize = 8 * 1024;
 pub const USER_ANSWER_BYTES_MAX: usize = 128 * 1024 * 1024;
 pub const LEVEL_ANSWER_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// Requests in flight that only read, and that may write. Their sum is the number of seats that priority levels share.

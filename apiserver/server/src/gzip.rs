@@ -15,13 +15,12 @@ use keelstone_env::Env;
 
 use crate::{
     body::{Body, BoxError},
-    constants::{GZIP_ABOVE_BYTES, GZIP_PIECE_BYTES_MIN},
+    constants::{GZIP_ABOVE_BYTES, GZIP_PIECE_BYTES_MIN, GZIP_SAMPLE_BYTES, GZIP_SAMPLE_PERCENT_MAX},
 };
 
 /// RFC 1952: deflate, without a name or a time.
 const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
-/// RFC 1951: an empty stored block, at which readers pass on what they have decoded, and the same as the last block.
-const FLUSH_BLOCK: [u8; 5] = [0, 0, 0, 0xff, 0xff];
+/// RFC 1951: an empty uncompressed block that ends the stream.
 const LAST_BLOCK: [u8; 5] = [1, 0, 0, 0xff, 0xff];
 
 /// Marks the response to a watch that begins with a list, whose size is not known in advance.
@@ -55,11 +54,9 @@ fn encode(env: Env, body: Body) -> Body {
             return Ok(Some((trailer, None)));
         };
         crc.update(&piece);
-        let blocks = match u16::try_from(piece.len()) {
-            Ok(length) if piece.len() < GZIP_PIECE_BYTES_MIN => {
-                [&[0][..], &length.to_le_bytes(), &(!length).to_le_bytes(), &piece, &FLUSH_BLOCK].concat()
-            }
-            _ => env.offload(move || deflate(&piece)).await?,
+        let blocks = match piece.len() < GZIP_PIECE_BYTES_MIN {
+            true => store(&piece),
+            false => env.offload(move || deflate(&piece)).await?,
         };
         Ok(Some((blocks, Some((env, pieces, crc)))))
     });
@@ -67,12 +64,31 @@ fn encode(env: Env, body: Body) -> Body {
     StreamBody::new(all.map(|bytes| bytes.map(|bytes| Frame::data(Bytes::from(bytes))))).boxed_unsync()
 }
 
-/// Blocks of which none is the last one, at level 1 as in kube-apiserver.
+/// Blocks of which none is the last one, at level 1 as in kube-apiserver. Data that barely shrinks, such as keys and
+/// Helm releases, takes the most time to compress, so a sample decides whether to try.
 fn deflate(piece: &[u8]) -> io::Result<Vec<u8>> {
+    let (sample, rest) = piece.split_at(piece.len().min(GZIP_SAMPLE_BYTES));
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(piece)?;
+    encoder.write_all(sample)?;
+    encoder.flush()?;
+    if encoder.get_ref().len() * 100 > sample.len() * GZIP_SAMPLE_PERCENT_MAX {
+        return Ok(store(piece));
+    }
+    encoder.write_all(rest)?;
     encoder.flush()?;
     Ok(std::mem::take(encoder.get_mut()))
+}
+
+/// Uncompressed blocks, and an empty one at which readers pass on what they have decoded.
+fn store(bytes: &[u8]) -> Vec<u8> {
+    let mut blocks = Vec::new();
+    for block in bytes.chunks(u16::MAX.into()).chain([&[][..]]) {
+        let length = block.len() as u16;
+        for part in [&[0][..], &length.to_le_bytes(), &(!length).to_le_bytes(), block] {
+            blocks.extend_from_slice(part);
+        }
+    }
+    blocks
 }
 
 #[cfg(test)]
@@ -109,12 +125,14 @@ mod tests {
         let mut encoded = encode(env.clone(), body::streaming(pieces)).into_data_stream();
         let mut decoder = GzDecoder::new(Vec::new());
         decoder.write_all(&encoded.next().await.unwrap().unwrap()).unwrap();
-        let sizes = [1, GZIP_PIECE_BYTES_MIN, 0, GZIP_PIECE_BYTES_MIN - 1, 300_000];
-        // Four letters can be compressed, and all 256 bytes cannot.
-        for (size, letters) in sizes.into_iter().flat_map(|size| [(size, 4), (size, 256)]) {
+        let sizes = [1, GZIP_PIECE_BYTES_MIN, 0, GZIP_PIECE_BYTES_MIN - 1, 65_535, 65_536, 300_000];
+        // Random text of 4 letters shrinks well, of 26 barely, and of 256 not at all.
+        for (size, letters) in sizes.into_iter().flat_map(|size| [(size, 4), (size, 26), (size, 256)]) {
             let piece: Bytes = (0..size).map(|_| env.random().below(letters) as u8).collect();
             sender.unbounded_send(piece.clone()).unwrap();
-            decoder.write_all(&encoded.next().await.unwrap().unwrap()).unwrap();
+            let blocks = encoded.next().await.unwrap().unwrap();
+            assert_eq!(blocks.len() < size, letters == 4 && size >= GZIP_PIECE_BYTES_MIN, "{size} of {letters}");
+            decoder.write_all(&blocks).unwrap();
             decoder.flush().unwrap();
             assert!(std::mem::take(decoder.get_mut()) == piece, "{size} bytes of {letters} letters");
         }
