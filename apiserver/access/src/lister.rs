@@ -27,6 +27,11 @@ pub trait Lister: Send + Sync + 'static {
         self.list("rbac.authorization.k8s.io", "clusterrolebindings", None)
     }
 
+    /// A number that changes before [`Lister::list`] shows a change of ClusterRoles, if this lister counts them.
+    fn cluster_role_changes(&self) -> Option<u64> {
+        None
+    }
+
     /// False while [`Lister::list`] may lack objects of a namespace, or of all with `None`: the cache is not filled, or
     /// one of them cannot be read.
     fn is_complete(&self, _group: &str, _resource: &str, _namespace: Option<&str>) -> bool {

@@ -1,4 +1,10 @@
-use std::{ops::Deref, sync::Arc};
+use std::{
+    ops::Deref,
+    sync::{
+        atomic::{AtomicU64, Ordering},
+        Arc,
+    },
+};
 
 use async_trait::async_trait;
 use futures::FutureExt;
@@ -16,7 +22,6 @@ use keelstone_storage::{Cacher, Freshness, ListOptions, Storage, StoredObject};
 use serde_json::Value;
 
 const RBAC: &str = "rbac.authorization.k8s.io";
-const BINDINGS: &str = "clusterrolebindings";
 
 /// The Node authorizer, which hears of its objects from the watch caches. They tell it before they tell any agent, so an
 /// agent that has heard of its pod here may read here what the pod needs.
@@ -34,6 +39,7 @@ pub fn observed_by_nodes(cacher: &Cacher) -> Arc<NodeAuthorizer> {
 pub struct CacheLister {
     registry: Arc<Registry>,
     bindings: Arc<BindingIndex>,
+    role_changes: Arc<AtomicU64>,
 }
 
 struct Shared(StoredObject);
@@ -91,10 +97,13 @@ async fn find(storage: &dyn Storage, key: &str, freshness: Freshness) -> ApiResu
 
 impl CacheLister {
     pub fn new(registry: Arc<Registry>) -> Self {
-        let bindings = Arc::new(BindingIndex::default());
-        let (index, resource) = (bindings.clone(), GroupResource { group: RBAC.into(), resource: BINDINGS.into() });
-        registry.cacher().observe(&resource, Arc::new(move |name, new| index.observe(name, new)));
-        Self { registry, bindings }
+        let this = Self { registry, bindings: Arc::default(), role_changes: Arc::default() };
+        let (cacher, index, changes) = (this.registry.cacher(), this.bindings.clone(), this.role_changes.clone());
+        let of_rbac = |resource: &str| GroupResource { group: RBAC.into(), resource: resource.into() };
+        cacher.observe(&of_rbac("clusterrolebindings"), Arc::new(move |name, new| index.observe(name, new)));
+        // The cache is locked meanwhile, so whoever reads the new number then reads the new role.
+        cacher.observe(&of_rbac("clusterroles"), Arc::new(move |_, _| _ = changes.fetch_add(1, Ordering::SeqCst)));
+        this
     }
 
     fn storage(&self, group: &str, resource: &str) -> Option<Arc<dyn Storage>> {
@@ -140,6 +149,10 @@ impl Lister for CacheLister {
 
     fn cluster_role_bindings(&self, user: &User) -> Vec<Listed> {
         self.bindings.candidates(user)
+    }
+
+    fn cluster_role_changes(&self) -> Option<u64> {
+        Some(self.role_changes.load(Ordering::SeqCst))
     }
 
     fn is_complete(&self, group: &str, resource: &str, namespace: Option<&str>) -> bool {

@@ -1,6 +1,7 @@
 //! Authorization: nodes by what their pods use, everybody by roles and bindings, both in memory; and by webhooks, if the
 //! configuration names any.
 
+mod aggregation;
 mod authorizer;
 mod binding_index;
 mod bootstrap;

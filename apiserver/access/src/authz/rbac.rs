@@ -1,9 +1,10 @@
-use std::{iter::once, sync::Arc};
+use std::{iter::once, slice, sync::Arc};
 
-use keelstone_machinery::{meta, selector::LabelSelector};
+use keelstone_machinery::meta;
 use serde_json::Value;
 
 use super::{
+    aggregation::Aggregation,
     rule::{stored_rule_allows, PolicyRule},
     Decision,
 };
@@ -18,11 +19,12 @@ const MISSING_ROLES_MAX: usize = 8;
 #[derive(Clone)]
 pub struct Rbac {
     lister: Arc<dyn Lister>,
+    aggregation: Arc<Aggregation>,
 }
 
 impl Rbac {
     pub fn new(lister: Arc<dyn Lister>) -> Self {
-        Self { lister }
+        Self { lister, aggregation: Arc::default() }
     }
 
     /// Decides one request. The group `system:masters` may do everything.
@@ -60,8 +62,12 @@ impl Rbac {
     /// The rules of the role that a binding in `namespace` (empty for a cluster binding) refers to, as
     /// [`PolicyRule::wanted`] reads them; `None` if the role is not there.
     pub fn rules_of_reference(&self, namespace: &str, role_ref: &Value) -> Option<Vec<PolicyRule>> {
-        let role = self.find_role(namespace, role_ref)?;
-        Some(PolicyRule::wanted(Some(&Value::Array(rules_of(&self.parts_of(role)).cloned().collect()))))
+        let mut rules = Vec::new();
+        self.visit_role(&self.find_role(namespace, role_ref)?, |rule| {
+            rules.push(rule.clone());
+            true
+        });
+        Some(PolicyRule::wanted(Some(&Value::Array(rules))))
     }
 
     /// Calls `visit` with every rule that applies until it returns false. Returns a message for each missing role.
@@ -81,7 +87,7 @@ impl Rbac {
             let role_ref = &binding["roleRef"];
             if let Some(role) = self.find_role(namespace, role_ref) {
                 let describe = || describe_binding(&binding, namespace, role_ref, subject);
-                if !rules_of(&self.parts_of(role)).all(|rule| visit(rule, &describe)) {
+                if !self.visit_role(&role, |rule| visit(rule, &describe)) {
                     break;
                 }
             } else if missing.len() < MISSING_ROLES_MAX {
@@ -101,28 +107,12 @@ impl Rbac {
         }
     }
 
-    /// The roles whose rules a role has: itself, or those that it aggregates. So they hold whether or not a controller has
-    /// written them into the role.
-    fn parts_of(&self, role: Listed) -> Vec<Listed> {
-        let (mut parts, mut pending, mut unmatched) = (Vec::new(), vec![role], None);
-        while let Some(role) = pending.pop() {
-            let Some(selectors) = role["aggregationRule"]["clusterRoleSelectors"].as_array() else {
-                parts.push(role);
-                continue;
-            };
-            let selectors: Vec<_> = selectors.iter().filter_map(|s| LabelSelector::from_value(s).ok()).collect();
-            // Each role is matched only once, which ends a cycle.
-            let unmatched = unmatched.get_or_insert_with(|| self.lister.list(RBAC_GROUP, "clusterroles", None));
-            let matched: Vec<_> =
-                unmatched.extract_if(.., |one| selectors.iter().any(|s| s.matches_object(one))).collect();
-            pending.extend(matched.into_iter().rev());
-        }
-        parts
+    /// Calls `visit` with each rule of `role` until it returns false, and says whether it never did.
+    fn visit_role(&self, role: &Listed, visit: impl FnMut(&Value) -> bool) -> bool {
+        let parts = self.aggregation.parts_of(&*self.lister, role);
+        let roles = parts.as_deref().unwrap_or(slice::from_ref(role));
+        roles.iter().filter_map(|role| role["rules"].as_array()).flatten().all(visit)
     }
-}
-
-fn rules_of(roles: &[Listed]) -> impl Iterator<Item = &Value> {
-    roles.iter().filter_map(|role| role["rules"].as_array()).flatten()
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {

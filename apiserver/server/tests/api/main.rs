@@ -4,6 +4,7 @@
 mod support;
 
 mod access_webhooks;
+mod aggregated_roles;
 mod aggregation;
 mod audit;
 mod bodies;
