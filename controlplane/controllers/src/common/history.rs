@@ -1,13 +1,11 @@
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
 use k8s_openapi::{
-    api::{
-        apps::v1::ControllerRevision,
-        core::v1::{Pod, PodTemplateSpec},
-    },
+    api::{apps::v1::ControllerRevision, core::v1::PodTemplateSpec},
     apimachinery::pkg::{apis::meta::v1::ObjectMeta, runtime::RawExtension},
     Resource,
 };
@@ -135,8 +133,18 @@ impl History {
         live: &BTreeSet<String>,
         limit: Option<i32>,
     ) -> ClientResult<()> {
+        self.truncate_except(owner, |revision| live.contains(revision.name()), limit).await
+    }
+
+    /// [`History::truncate`] for a caller that does not know the names of the live revisions.
+    pub(crate) async fn truncate_except<T: Object>(
+        &self,
+        owner: &T,
+        is_live: impl Fn(&ControllerRevision) -> bool,
+        limit: Option<i32>,
+    ) -> ClientResult<()> {
         let limit = usize::try_from(limit.unwrap_or(10)).unwrap_or(0);
-        let unused: Vec<_> = self.of(owner).into_iter().filter(|revision| !live.contains(revision.name())).collect();
+        let unused: Vec<_> = self.of(owner).into_iter().filter(|revision| !is_live(revision)).collect();
         let api = self.client.resource::<ControllerRevision>().within(owner.namespace());
         for revision in unused.iter().take(unused.len().saturating_sub(limit)) {
             match api.delete(revision.name(), &DeleteOptions::uid(revision.uid())).await {
@@ -167,27 +175,13 @@ fn find_same<'a>(
     all.iter().map(Arc::as_ref).rfind(|one| one.data == wanted.data || self::template(one).as_ref() == Some(template))
 }
 
-/// Replaces each pod that was made from a duplicate of `newest` by a copy with the hash of `newest`, so that a DaemonSet
-/// does not update it.
-pub(crate) fn relabeled(
-    pods: &[Arc<Pod>],
-    all: &[Arc<ControllerRevision>],
-    newest: &ControllerRevision,
-) -> Vec<Arc<Pod>> {
-    let old: BTreeSet<&str> =
-        pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).filter(|hash| *hash != hash_of(newest)).collect();
-    let duplicates = all.iter().filter(|one| old.contains(hash_of(one)) && template(one) == template(newest));
-    let mut pods = pods.to_vec();
-    for duplicate in duplicates {
-        for pod in pods.iter_mut().filter(|pod| pod.label(REVISION_LABEL) == Some(hash_of(duplicate))) {
-            Arc::make_mut(pod)
-                .metadata
-                .labels
-                .get_or_insert_default()
-                .insert(REVISION_LABEL.into(), hash_of(newest).into());
-        }
-    }
-    pods
+/// The hash of `newest`, and the hashes of its duplicates among `others`. A DaemonSet does not update pods with these.
+pub(crate) fn current_hashes<'a>(
+    newest: &'a ControllerRevision,
+    others: &'a [Arc<ControllerRevision>],
+) -> Vec<&'a str> {
+    let wanted = LazyCell::new(|| template(newest));
+    others.iter().map(Arc::as_ref).filter(|one| template(one) == *wanted).chain([newest]).map(hash_of).collect()
 }
 
 /// A revision that holds `template` as a patch, which replaces whatever template the owner has.

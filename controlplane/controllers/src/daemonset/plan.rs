@@ -58,10 +58,22 @@ pub fn plan(
     replace_in: &dyn Fn(&str) -> Duration,
     now: Timestamp,
 ) -> Plan {
+    plan_for_hashes(set, &[hash], all_nodes, all_pods, replace_in, now)
+}
+
+/// [`plan`] for a template that has several `hashes`.
+pub(super) fn plan_for_hashes(
+    set: &DaemonSet,
+    hashes: &[&str],
+    all_nodes: &[Arc<Node>],
+    all_pods: &[Arc<Pod>],
+    replace_in: &dyn Fn(&str) -> Duration,
+    now: Timestamp,
+) -> Plan {
     let mut plan = Plan::default();
     let by_node = pods_by_node(set, all_nodes, all_pods, &mut plan);
     let min_ready = clock::seconds(set.spec.min_ready_seconds.unwrap_or(0));
-    let is_new = |pod: &Pod| pod.label(REVISION_LABEL) == Some(hash);
+    let is_new = |pod: &Pod| pod.label(REVISION_LABEL).is_some_and(|hash| hashes.contains(&hash));
     let (mut waits, may_surge) = (Vec::new(), rolling::surge(set, 1) > 0);
     for on_node in &by_node {
         let (failed, running): (Vec<_>, Vec<_>) = on_node.pods.iter().cloned().partition(|pod| pods::is_finished(pod));

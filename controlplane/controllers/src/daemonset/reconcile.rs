@@ -6,7 +6,7 @@ use std::{
 
 use async_trait::async_trait;
 use k8s_openapi::api::{
-    apps::v1::DaemonSet,
+    apps::v1::{ControllerRevision, DaemonSet},
     core::v1::{Node, Pod},
 };
 use keelstone_client::{split_key, Client, Object, Store};
@@ -121,8 +121,12 @@ impl Reconciler for DaemonSetController {
         let hash = history::hash_of(&newest);
         let replace_in = |node: &str| self.replace_in(&set, node);
         let now = clock::now(self.client.env());
-        let relabeled = history::relabeled(&pods, &self.history.of(&*set), &newest);
-        let plan = plan::plan(&set, hash, &self.nodes.list(), &relabeled, &replace_in, now);
+        let hashes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
+        let is_live = |revision: &ControllerRevision| hashes.contains(history::hash_of(revision));
+        let mut older_in_use = self.history.of(&*set);
+        older_in_use.retain(|one| one.name() != newest.name() && is_live(one));
+        let current = history::current_hashes(&newest, &older_in_use);
+        let plan = plan::plan_for_hashes(&set, &current, &self.nodes.list(), &pods, &replace_in, now);
         let old = set.status.clone().unwrap_or_default();
         plan.delete.iter().for_each(|pod| self.tell_exit(&set, pod));
         let deleted = self.pods.delete(&*set, plan.delete).await;
@@ -136,15 +140,10 @@ impl Reconciler for DaemonSetController {
             Err(error) => return Err(error.into()),
             Ok(()) => {}
         }
-        let hashes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
-        // The cache may have received the newest revision during the writes above.
-        let revisions = self.history.of(&*set);
-        let live = revisions.iter().filter(|revision| hashes.contains(history::hash_of(revision)));
-        let live: BTreeSet<String> = live.map(|revision| revision.name().to_owned()).collect();
         // Unlike a StatefulSet's limit, this one also counts the old revisions that are in use.
-        let used = i32::try_from(live.iter().filter(|name| *name != newest.name()).count()).unwrap_or(i32::MAX);
+        let used = i32::try_from(older_in_use.len()).unwrap_or(i32::MAX);
         let limit = set.spec.revision_history_limit.map(|limit| limit.saturating_sub(used));
-        self.history.truncate(&*set, &live, limit).await?;
+        self.history.truncate_except(&*set, is_live, limit).await?;
         Ok(plan.next.map_or(Action::Done, Action::Requeue))
     }
 }

@@ -126,6 +126,23 @@ async fn a_duplicate_revision_with_another_hash_replaces_no_pod_of_a_daemon_set(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_daemon_set_without_history_keeps_the_revision_that_it_has_just_created() {
+    let world = World::start().await;
+    Leader::start(&world);
+    world.node("n").await;
+    let mut set = deployment("w", 0, "v1");
+    (set["kind"], set["spec"]["revisionHistoryLimit"]) = ("DaemonSet".into(), 0.into());
+    world.create("daemonsets", set).await.unwrap();
+    sleep(REST).await;
+    let mut versions = Vec::new();
+    for resource in ["controllerrevisions", "pods"] {
+        let object = world.list(resource, "default").await.remove(0);
+        versions.push(object["metadata"]["resourceVersion"].as_str().unwrap().parse::<u64>().unwrap());
+    }
+    assert!(versions.is_sorted(), "the revision was created again after its pod: {versions:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_object_that_waits_for_itself_causes_no_busy_loop() {
     let world = World::start_in(Env::os()).await;
     let leader = Leader::start(&world);
