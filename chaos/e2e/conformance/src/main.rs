@@ -212,7 +212,7 @@ fn passed(verdicts: &Verdicts) -> usize {
     verdicts.values().filter(|verdict| **verdict == Verdict::Passed).count()
 }
 
-/// Prints what came out; an error if a test was lost.
+/// Prints what came out; an error if a test was lost or did not run.
 fn say(verdicts: &Verdicts, changes: &Changes, arguments: &Arguments) -> Outcome<()> {
     for (name, verdict) in verdicts {
         if let Verdict::Failed(why) = verdict {
@@ -232,8 +232,12 @@ fn say(verdicts: &Verdicts, changes: &Changes, arguments: &Arguments) -> Outcome
         count(|v| *v == Verdict::NotRun),
         arguments.page.display()
     );
-    if changes.lost.is_empty() || arguments.accept {
-        return Ok(());
+    match &changes.lost[..] {
+        _ if arguments.accept => Ok(()),
+        [] if count(|v| *v == Verdict::NotRun) > 0 => {
+            Err(Failure::broken("the suite stopped before all tests had run; run it again"))
+        }
+        [] => Ok(()),
+        lost => Err(Failure::broken(format!("passed before and do not now:\n  {}", lost.join("\n  ")))),
     }
-    Err(Failure::broken(format!("passed before and do not now:\n  {}", changes.lost.join("\n  "))))
 }

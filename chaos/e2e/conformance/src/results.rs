@@ -128,7 +128,7 @@ impl Results {
         self.0.iter().any(|t| !["A", "B"].contains(&t.gate.as_str()) && names.contains(&t.name))
     }
 
-    /// The tests that passed before and do not now.
+    /// The tests that passed before, and now failed, were skipped or did not run.
     pub fn lost(&self, verdicts: &Verdicts) -> Vec<String> {
         let passed = self.0.iter().filter(|t| t.result == PASSED);
         let lost = passed.filter(|t| verdicts.get(&t.name).is_some_and(|v| *v != Verdict::Passed));
@@ -139,6 +139,7 @@ impl Results {
     /// accepted.
     pub fn take(&mut self, verdicts: &Verdicts, revision: &str, accept: bool) -> Changes {
         let mut changes = Changes { lost: self.lost(verdicts), ..Changes::default() };
+        changes.lost.retain(|name| verdicts[name] != Verdict::NotRun);
         for test in &mut self.0 {
             let result = match verdicts.get(&test.name) {
                 None | Some(Verdict::NotRun) => continue,
@@ -192,7 +193,7 @@ not tried\tD\t-\tnetwork\t[sig-two] waits
         assert_eq!(results.text(), BEFORE);
         let changes = results.take(&verdicts(), "bbb", false);
         assert_eq!(changes.gained, ["[sig-two] is mended"]);
-        assert_eq!(changes.lost, ["[sig-one] breaks", "[sig-one] is late"]);
+        assert_eq!(changes.lost, ["[sig-one] breaks"]);
         let after = "result\tgate\trevision\twhy not\tname
 passed\tA\tbbb\t-\t[sig-one] stays
 passed\tA\taaa\t-\t[sig-one] breaks
@@ -208,7 +209,7 @@ not tried\tD\t-\tnetwork\t[sig-two] waits
     fn an_accepted_loss_is_what_is_true_now() {
         let mut results = Results::parse(BEFORE).unwrap();
         let changes = results.take(&verdicts(), "bbb", true);
-        assert_eq!(changes.lost.len(), 2);
+        assert_eq!(changes.lost.len(), 1);
         assert_eq!((results.0[1].result.as_str(), results.0[1].revision.as_str()), (FAILED, "bbb"));
         assert_eq!(results.0[2].result, PASSED, "it did not run: nothing new is known of it");
     }
