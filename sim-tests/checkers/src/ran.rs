@@ -9,7 +9,7 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    objects::{text, uid, Change},
+    objects::{is_finished, text, uid, Change},
     Violation,
 };
 
@@ -60,7 +60,7 @@ pub fn check_ends(
 /// A controller fails the pods of a lost node without knowing whether they run.
 fn is_ended_by_node(pod: &Value) -> bool {
     let mut managers = pod["metadata"]["managedFields"].as_array().into_iter().flatten();
-    ["Succeeded", "Failed"].contains(&text(&pod["status"]["phase"]))
+    is_finished(pod)
         && managers.any(|one| one["manager"] == "kubelet" && one["fieldsV1"]["f:status"]["f:phase"].is_object())
 }
 
