@@ -16,6 +16,9 @@ use keelstone_env::fault::{Point, Sight};
 
 use crate::{faults::Kind, Plan, Plant, Scenario, Subject};
 
+/// A run's summary counts the events that these checks looked at. A check that never has one proves nothing.
+const CHECKED_EVENTS: [&str; 3] = ["fenced_writes", "leaders_acted", "pods_ended"];
+
 /// The seeds to run, and the options to run them with.
 #[derive(Clone, Debug)]
 pub struct Batch {
@@ -57,7 +60,8 @@ impl Batched {
 
     /// Sights that no run has had.
     pub fn sights_missed(&self) -> Vec<&'static str> {
-        Sight::ALL.iter().map(|s| s.name()).filter(|name| !self.sights.contains_key(*name)).collect()
+        let all = Sight::ALL.iter().map(|s| s.name()).chain(CHECKED_EVENTS);
+        all.filter(|name| !self.sights.contains_key(*name)).collect()
     }
 
     /// Kinds of faults that struck in no run.
@@ -69,6 +73,9 @@ impl Batched {
     fn take(&mut self, output: &Output) {
         let text = String::from_utf8_lossy(&output.stdout);
         self.simulated_s += field(&text, "simulated_s=").and_then(|v| v.parse::<f64>().ok()).unwrap_or(0.0);
+        for name in CHECKED_EVENTS.into_iter().filter(|name| field(&text, &format!("{name}=")).is_some()) {
+            *self.sights.entry(name.into()).or_default() += 1;
+        }
         let kept = [("points: ", &mut self.points), ("sights: ", &mut self.sights), ("faults: ", &mut self.faults)];
         for (marker, counts) in kept {
             let line = text.lines().find_map(|line| line.strip_prefix(marker)).unwrap_or_default();
