@@ -107,8 +107,8 @@ impl Level for Pair<'_> {
                 return Ok(Verdict::Ended(intended::NO_500));
             }
             let step = &program.steps[codes.len()];
-            if has_panicked && step.body.to_string().contains("$setElementOrder/") {
-                return Ok(Verdict::Ended(intended::ORDER));
+            if let Some(sentence) = intended::explain_panic(step).filter(|_| has_panicked) {
+                return Ok(Verdict::Ended(sentence));
             }
             let mut differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code.to_string());
@@ -163,6 +163,10 @@ fn with_more_time(program: &Program) -> Program {
     let mut program = program.clone();
     for step in &mut program.steps {
         step.line = step.line.replace("timeoutSeconds=1", "timeoutSeconds=5");
+        // kube-apiserver first tries a write on its cached object, and keeps the warnings of that attempt.
+        if step.line.starts_with("DELETE ") {
+            step.headers.push("Pause: 300ms".into());
+        }
     }
     let pauses = program.setup.iter_mut().flat_map(|step| &mut step.headers).filter(|line| line.starts_with("Pause:"));
     pauses.for_each(|line| *line = "Pause: 15s".into());

@@ -143,6 +143,20 @@ impl Mismatch<'_> {
         self.has_sent(TWICE) && self.differences.iter().all(|one| one.at.contains("/opaque/parameters"))
     }
 
+    pub(super) fn reports_raw_duplicate(&self) -> bool {
+        let has_raw_data = ["/controllerrevisions", "/resourceclaims"].iter().any(|kind| self.step.line.contains(kind));
+        let reports = |side: &Option<Value>| {
+            let all = side.as_ref().map(Value::to_string).unwrap_or_default();
+            all.split_once("duplicate field").is_some_and(|(_, path)| {
+                path.contains("opaque.parameters.")
+                    || has_raw_data && ["\"data.", "].data."].iter().any(|data| path.contains(data))
+            })
+        };
+        let is_strict = self.codes.0 == 400 && reports(&self.ours.get("message").cloned());
+        self.has_sent(TWICE)
+            && (is_strict || self.differences.iter().all(|one| reports(&one.ours) && !reports(&one.theirs)))
+    }
+
     pub(super) fn creates_by_status(&self) -> bool {
         let spec = &self.theirs["spec"];
         let has_address = meta::kind(self.theirs) == "Service" && !spec["clusterIP"].is_null();

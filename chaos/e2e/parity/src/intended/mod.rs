@@ -6,11 +6,14 @@ mod mismatch;
 mod tests;
 
 use keelstone_machinery::meta;
+use serde_json::Value;
 
 pub(crate) use self::mismatch::Mismatch;
+use crate::{generate::pointers, program::Step};
 
 pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
-pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
+const NULL_ITEM: &str = "The `test` of a JSON patch can compare lists with null items.";
+const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key or no items.";
 const WORDING: &str = "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.";
 const EXTERNAL: &str = "A Service that gets the type `ExternalName` loses its `internalTrafficPolicy`.";
 const HOSTS: &str = "An Ingress that gets a new host or class also gets the annotation `keelstone.io/hosts-added`.";
@@ -20,6 +23,7 @@ pub(crate) const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
 /// The differences that [`crate::alike`] does not report.
 const OVERLOOKED: &[&str] = &[
     NO_500,
+    NULL_ITEM,
     WORDING,
     "Responses to reviews and token requests have no metadata.",
     "`azureDisk.readOnly` and `fileKeyRef.optional` do not get the default `false`.",
@@ -55,6 +59,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The root of a schema may have empty keywords, such as `definitions: {}`, also with the subresource `status`."),
     (|m| m.owns_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
+    (|m| m.reports_raw_duplicate(), "A duplicate key within a raw field is reported, because only one value is stored."),
     (|m| m.repeats_schema(),
         "If a key occurs twice in a CRD, the schemas in its two values are merged, and it is always reported."),
     (|m| m.creates_by_status(), "A write to the `status` of an object that does not exist gets a 404."),
@@ -110,6 +115,18 @@ pub fn sentences() -> impl Iterator<Item = &'static str> {
 /// The intended difference that explains why two responses differ.
 pub(crate) fn explain(mismatch: &Mismatch<'_>) -> Option<&'static str> {
     RECOGNIZED.iter().find(|(applies, _)| !mismatch.differences.is_empty() && applies(mismatch)).map(|(_, text)| *text)
+}
+
+/// The intended difference that explains why a valid request makes kube-apiserver close the connection.
+pub(crate) fn explain_panic(Step { body, .. }: &Step) -> Option<&'static str> {
+    let tests_null_item = |operation: &Value| {
+        let mut lists = pointers(operation).into_iter().filter_map(|at| operation.pointer(&at)?.as_array());
+        operation["op"] == "test" && lists.any(|list| list.contains(&Value::Null))
+    };
+    match body.as_array() {
+        Some(operations) => operations.iter().any(tests_null_item).then_some(NULL_ITEM),
+        None => body.to_string().contains("$setElementOrder/").then_some(ORDER),
+    }
 }
 
 /// The intended difference after which the stored objects differ, although the responses are equal.

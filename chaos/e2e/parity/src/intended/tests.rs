@@ -2,8 +2,11 @@
 
 use serde_json::{json, Value};
 
-use super::{explain, Mismatch};
-use crate::{alike::Difference, program::Step};
+use super::{explain, explain_panic, Mismatch};
+use crate::{
+    alike::Difference,
+    program::{Step, TWICE},
+};
 
 /// Whether two responses to a request differ in an intended way. An object counts as a 200.
 fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
@@ -109,4 +112,20 @@ fn a_dry_run_is_excused_only_if_it_removes_the_garbage_collectors_last_finalizer
             && !is_excused(&orphaned, &json!({}), &[])
             && !is_excused(&[], &dry, &[])
     );
+}
+
+#[test]
+fn a_null_explains_a_closed_connection_only_as_an_item_in_a_test() {
+    let patches = [("test", json!({"a": [null]})), ("test", json!({"a": null})), ("add", json!([null]))];
+    let steps = patches.map(|(op, value)| Step { body: json!([{"op": op, "value": value}]), ..Step::default() });
+    assert_eq!(steps.map(|step| explain_panic(&step).is_some()), [true, false, false]);
+}
+
+#[test]
+fn a_reported_duplicate_is_excused_only_within_a_raw_field() {
+    let is_excused = |path| {
+        let ours = json!({"code": 400, "message": format!("duplicate field {path:?}")});
+        is_intended("create", &json!({TWICE: 1}), &ours, &json!({}))
+    };
+    assert_eq!(["opaque.parameters.a", "opaque.parameters", "data.a"].map(is_excused), [true, false, false]);
 }
