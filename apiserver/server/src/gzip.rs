@@ -81,8 +81,9 @@ fn deflate(piece: &[u8]) -> io::Result<Vec<u8>> {
 
 /// Uncompressed blocks, and an empty one at which readers pass on what they have decoded.
 fn store(bytes: &[u8]) -> Vec<u8> {
-    let mut blocks = Vec::new();
-    for block in bytes.chunks(u16::MAX.into()).chain([&[][..]]) {
+    let chunks = bytes.chunks(u16::MAX.into());
+    let mut blocks = Vec::with_capacity(bytes.len() + (chunks.len() + 1) * LAST_BLOCK.len());
+    for block in chunks.chain([&[][..]]) {
         let length = block.len() as u16;
         for part in [&[0][..], &length.to_le_bytes(), &(!length).to_le_bytes(), block] {
             blocks.extend_from_slice(part);

@@ -107,7 +107,7 @@ impl Level for Pair<'_> {
                 return Ok(Verdict::Ended(intended::NO_500));
             }
             let step = &program.steps[codes.len()];
-            if let Some(sentence) = intended::explain_panic(step).filter(|_| has_panicked) {
+            if let Some(sentence) = has_panicked.then_some(step).and_then(intended::explain_panic) {
                 return Ok(Verdict::Ended(sentence));
             }
             let mut differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
