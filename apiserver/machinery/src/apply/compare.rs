@@ -27,7 +27,7 @@ pub fn compare_stored(schema: &Schema, old: &Value, new: &Value) -> Comparison {
         parts.insert("metadata".into(), differing(&object["metadata"], &other["metadata"], "managedFields").into());
         zeros::as_go(schema, parts.into())
     });
-    compare(typed::root(schema), &zeros::as_stored(schema, old), &new)
+    compare(typed::root(schema), &zeros::as_stored(schema, old, &new), &new)
 }
 
 /// The fields of `object`, but for one, that `other` does not have the same.
