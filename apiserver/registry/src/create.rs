@@ -72,7 +72,7 @@ impl ResourceStore {
     /// Adds to an AlreadyExists error that the object is being deleted, if it is.
     async fn taken(&self, key: &str, mut error: ApiStatus) -> ApiStatus {
         let is_going = |object: StoredObject| meta::deletion_timestamp(object.value()).is_some();
-        if self.storage.get(key, Freshness::Any).await.is_ok_and(is_going) {
+        if self.storage.get(key, Freshness::Latest).await.is_ok_and(is_going) {
             error.message = format!("object is being deleted: {}", error.message);
         }
         error

@@ -185,6 +185,8 @@ pub const CONVERSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a write waits at the start until webhooks and the other rules of admission are known, and how often it checks.
 pub const WEBHOOKS_KNOWN_WAIT: Duration = Duration::from_secs(8);
 pub const WEBHOOKS_KNOWN_POLL: Duration = Duration::from_millis(20);
+/// How long the response to a write of such a rule waits for the server's own caches.
+pub(crate) const OWN_WRITE_WAIT: Duration = Duration::from_secs(1);
 /// How often other API servers are asked whether they are well, and how long each has for its answer.
 pub const AVAILABILITY_INTERVAL: Duration = Duration::from_secs(5);
 pub const AVAILABILITY_TIMEOUT: Duration = Duration::from_secs(5);

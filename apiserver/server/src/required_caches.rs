@@ -7,10 +7,13 @@ use keelstone_access::admission::{matching, Request};
 use keelstone_env::Env;
 use keelstone_machinery::status::ApiResult;
 use keelstone_registry::{Registry, ResourceStore};
+use tokio::time::{sleep, timeout};
 
 use crate::{
     connections::is_member,
-    constants::{WEBHOOKS_KNOWN_POLL, WEBHOOKS_KNOWN_WAIT},
+    constants::{OWN_WRITE_WAIT, WEBHOOKS_KNOWN_POLL, WEBHOOKS_KNOWN_WAIT},
+    context::Context,
+    state::State,
 };
 
 type Names = &'static [(&'static str, &'static [&'static str])];
@@ -40,6 +43,7 @@ const DEFAULTS: Names = &[
 ];
 const ROLES: Names =
     &[("rbac.authorization.k8s.io", &["clusterrolebindings", "clusterroles", "rolebindings", "roles"])];
+const NAMESPACES: Names = &[("", &["namespaces"])];
 
 pub struct RequiredCaches {
     rules: Vec<Arc<ResourceStore>>,
@@ -75,7 +79,7 @@ impl RequiredCaches {
             if env.now() >= end {
                 return Err(request.forbidden("not yet ready to handle request"));
             }
-            tokio::time::sleep(WEBHOOKS_KNOWN_POLL).await;
+            sleep(WEBHOOKS_KNOWN_POLL).await;
         }
         if is_member(&request.user) {
             return Ok(());
@@ -85,6 +89,21 @@ impl RequiredCaches {
             Some(rule) => Err(request.forbidden(&format!("admission lacks one of its rules: {rule}"))),
             None => Ok(()),
         }
+    }
+}
+
+/// Waits until a successful write of a rule, default, role or namespace is in this server's caches, so that it applies to
+/// the client's next request. Statuses change too often for that.
+pub async fn follow_write(state: &State, context: &Context) {
+    let (group, plural) = (context.info.group.as_str(), context.info.resource.as_str());
+    let mut names = [RULES, DEFAULTS, ROLES, NAMESPACES].into_iter().flatten();
+    if !context.info.is_read()
+        && context.info.subresource.is_empty()
+        && names.any(|(known, plurals)| *known == group && plurals.contains(&plural))
+        && state.is_bootstrapped()
+    {
+        // The write has succeeded whether or not the caches follow.
+        _ = timeout(OWN_WRITE_WAIT.max(state.kv.slack()), state.lister.catch_up(group, plural)).await;
     }
 }
 

@@ -201,6 +201,12 @@ impl Admission {
         let pod_security = PodSecurity { config: &self.config.pod_security, lister: &self.lister, env: &self.env };
         pod_security.check(request, object, old, notes).await?;
         node::check_node_writes(request, object, old, &self.lister, &self.authorizer).await?;
+        // These two checks grant privileges, so they must see what was just written through another master.
+        if rbac::reads_roles(request) {
+            self.lister.catch_up(&request.group, "roles").await;
+        } else if devices::new_admin_access(request, object, old).is_some() {
+            self.lister.catch_up("", "namespaces").await;
+        }
         let checks = |rights: &Rights<'_>| {
             signers::check(request, rights, object, old)?;
             devices::check(request, rights, &self.lister, object, old)?;

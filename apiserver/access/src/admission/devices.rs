@@ -26,24 +26,31 @@ pub(super) fn check(
     old: Option<&Value>,
 ) -> ApiResult<()> {
     let Some(object) = object.filter(|_| request.group == GROUP) else { return Ok(()) };
-    let (kind, spec) = match request.resource.as_str() {
-        "resourceclaims" => ("ResourceClaim", &object["spec"]),
-        "resourceclaimtemplates" => ("ResourceClaimTemplate", &object["spec"]["spec"]),
+    let kind = match request.resource.as_str() {
+        "resourceclaims" => "ResourceClaim",
+        "resourceclaimtemplates" => "ResourceClaimTemplate",
         _ => return Ok(()),
     };
     let mut causes = Causes::new();
-    if request.operation == Operation::Create {
-        check_admin(request, lister, asks_for_admin(spec), &mut causes);
-    } else if request.subresource == "status" {
-        let old = old.unwrap_or(&Value::Null);
-        let gained = has_admin(object).filter(|_| has_admin(old).is_none());
-        check_admin(request, lister, gained, &mut causes);
-        check_writer(request, rights, &object["status"], &old["status"], &mut causes);
+    check_admin(request, lister, new_admin_access(request, Some(object), old), &mut causes);
+    if request.subresource == "status" {
+        check_writer(request, rights, &object["status"], &old.unwrap_or(&Value::Null)["status"], &mut causes);
     }
     if causes.is_empty() {
         return Ok(());
     }
     Err(ApiStatus::invalid(&GroupKind { group: GROUP.into(), kind: kind.into() }, meta::name(object), causes))
+}
+
+/// The path of the admin access that a write requests or allocates.
+pub(super) fn new_admin_access(request: &Request, object: Option<&Value>, old: Option<&Value>) -> Option<String> {
+    let object = object.filter(|_| request.group == GROUP)?;
+    match (request.resource.as_str(), request.operation) {
+        ("resourceclaims", Operation::Create) => asks_for_admin(&object["spec"]),
+        ("resourceclaimtemplates", Operation::Create) => asks_for_admin(&object["spec"]["spec"]),
+        ("resourceclaims", _) => has_admin(object).filter(|_| old.and_then(has_admin).is_none()),
+        _ => None,
+    }
 }
 
 fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {

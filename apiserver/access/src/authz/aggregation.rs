@@ -24,7 +24,7 @@ struct Cached {
 impl Aggregation {
     /// The roles whose rules `role` has instead of its own, or `None` if it is not aggregated.
     pub fn parts_of(&self, lister: &dyn Lister, role: &Value) -> Option<Arc<[Listed]>> {
-        selectors_of(role)?;
+        selectors_of(role).filter(|_| meta::namespace(role).is_empty())?;
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let changes = lister.cluster_role_changes();
         if changes.is_none() || changes != cached.changes {

@@ -149,6 +149,15 @@ fn aggregated_roles_gather_rules_that_are_added_later() {
 }
 
 #[test]
+fn a_role_of_a_namespace_never_gets_the_rules_of_a_cluster_role_with_its_name() {
+    let metadata = json!({"name": "admin", "namespace": "n"});
+    let role = json!({"metadata": metadata, "aggregationRule": {"clusterRoleSelectors": [{}]}});
+    let bound = json!({"metadata": metadata, "roleRef": {"kind": "Role", "name": "admin"}, "subjects": [alice()]});
+    let rbac = bootstrapped(&[("roles", role), ("rolebindings", bound)]);
+    assert!(!rbac.authorize(&asks("get", "", "secrets", "n", "")).allowed);
+}
+
+#[test]
 fn components_may_do_their_work() {
     let rbac = bootstrapped(&[]);
     let controller = |name: &str| User::service_account("kube-system", name, "u");

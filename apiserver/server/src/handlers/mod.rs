@@ -38,7 +38,7 @@ use crate::{
     body::{self, Body},
     context::Context,
     negotiate::Form,
-    paths, respond,
+    paths, required_caches, respond,
     state::State,
     table, usage,
     virtual_resources::VIRTUAL,
@@ -96,6 +96,7 @@ pub async fn answer_from(
     let answer = if context.info.subresource.is_empty() { call.main(body).await } else { call.subresource(body).await };
     let answer = call.pass_notes_on(answer)?;
     state.definitions.answered(state, context).await;
+    required_caches::follow_write(state, context).await;
     if websocket::is_asked_for(context) {
         return websocket::carry(state, context, answer);
     }

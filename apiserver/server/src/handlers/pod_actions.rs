@@ -6,13 +6,14 @@ use async_trait::async_trait;
 use http::{Response, StatusCode};
 use keelstone_access::Listed;
 use keelstone_machinery::{
+    apply,
     gvk::{GroupResource, GroupVersionKind},
     meta,
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_resources::{binding, budget, eviction};
-use keelstone_storage::{Outcome, Preconditions, StoredObject, Update, Verdict};
+use keelstone_storage::{ListOptions, Outcome, Preconditions, StoredObject, Update, Verdict};
 use serde_json::{json, Value};
 
 use super::{decode, hook::Hook, Call};
@@ -81,7 +82,9 @@ impl Call<'_> {
         let lister = &self.state.lister;
         let Some(pod) = lister.get_fresh("", "pods", self.namespace(), self.name()).await? else { return Ok(None) };
         let Some(store) = self.state.registry.get("policy", "v1", "poddisruptionbudgets") else { return Ok(None) };
-        let budgets = lister.list("policy", "poddisruptionbudgets", Some(self.namespace())).into_iter();
+        // The newest list, because a budget protects its pods from the moment of its creation.
+        let budgets = store.storage().list(&format!("{}/", self.namespace()), ListOptions::default()).await?.objects;
+        let budgets = budgets.iter().map(StoredObject::kept_value);
         let covering: Vec<_> = budgets.filter(|budget| budget::covers(budget, &pod)).collect();
         let name = match covering.as_slice() {
             [] => return Ok(None),
@@ -94,8 +97,13 @@ impl Call<'_> {
                 return Err(ApiStatus::internal(message));
             }
         };
-        let now = self.context.now_unix_s;
-        let mut change = Change { name: name.clone(), make: |budget: &mut Value| budget::spend(budget, &pod, now) };
+        let spend = |budget: &mut Value| {
+            let (old, schema) = (budget.clone(), store.resource().schema());
+            let is_spent = budget::spend(budget, &pod, self.context.now_unix_s)?;
+            apply::track_update(&schema, Some(&old), budget, "kube-apiserver", "status", &self.now_rfc3339());
+            Ok(is_spent)
+        };
+        let mut change = Change { name: name.clone(), make: spend };
         let key = format!("{}/{name}", self.namespace());
         match store.storage().update(&key, &Preconditions::default(), &mut change, dry_run).await {
             // The budget went a moment ago.

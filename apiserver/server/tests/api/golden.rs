@@ -6,6 +6,9 @@
 //! `/pointer = JSON`, `/pointer ~ "part of a text"`, `/pointer absent`, `header name = "value"`, `text ~ "part"`,
 //! `lines = n`, `line n /pointer = JSON` (of a watch), `save NAME /pointer`, which `${NAME}` later stands for.
 //! The pseudo-header `As: user group,group` sends the request as another user than the administrator.
+//!
+//! The server's caches lag by several requests. The pseudo-header `After: 1s` waits before a request. Use it only where
+//! Kubernetes also needs time.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -81,6 +84,8 @@ async fn send(server: &TestServer, case: &Case, saved: &BTreeMap<String, String>
         if name == "As" {
             let (name, groups) = value.split_once(' ').unwrap_or((value, ""));
             who = user(name, groups);
+        } else if name == "After" {
+            tokio::time::sleep(keelstone_env::duration::parse(value).unwrap()).await;
         } else {
             request = request.header(name, HeaderValue::from_bytes(&bytes_of(value)).unwrap());
         }
@@ -150,7 +155,7 @@ fn check(answer: &Answer, line: &str, saved: &mut BTreeMap<String, String>) -> R
 async fn run(path: &Path) -> Vec<String> {
     #[allow(clippy::disallowed_methods, reason = "tests read their own cases")]
     let text = std::fs::read_to_string(path).unwrap();
-    let server = TestServer::start().await;
+    let server = TestServer::start_lagging().await;
     let mut saved = BTreeMap::new();
     let mut failures = Vec::new();
     for case in parse(&text) {

@@ -20,6 +20,7 @@ mod health;
 mod history;
 mod ingress_key;
 mod issuers;
+mod lagging;
 mod masters;
 mod network;
 mod network_view;

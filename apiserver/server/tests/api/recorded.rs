@@ -87,7 +87,7 @@ fn assert_none<'a>(found: impl Iterator<Item = (&'a String, &'a String)>) {
 #[tokio::test(start_paused = true)]
 #[allow(clippy::disallowed_methods, reason = "tests read their own cases")]
 async fn answers_are_those_of_kube_apiserver() {
-    let (server, files, mut found) = (TestServer::start().await, files(""), BTreeMap::new());
+    let (server, files, mut found) = (TestServer::start_lagging().await, files(""), BTreeMap::new());
     for path in &files {
         let script = read(path);
         found.extend(replay(path, &script, Session::new(&server, &script)).await);

@@ -66,12 +66,21 @@ impl TestServer {
         Self { running: start_on(Env::os(), kv.clone(), change).await, kv }
     }
 
+    /// A server whose caches follow the store by several requests, as those of a busy master do.
+    pub async fn start_lagging() -> Self {
+        let kv = MemoryKv::new();
+        let slow = slow::SlowKv::new(kv.clone(), "/none", Duration::ZERO);
+        let running = start_on(Env::os(), slow.clone(), |_| {}).await;
+        slow.delay_watches(10 * READY_POLL);
+        Self { running, kv }
+    }
+
     pub async fn send(&self, who: User, request: Request<Bytes>) -> (u16, HeaderMap, Bytes) {
         let service = self.running.local_service(who);
         let response = service.oneshot(request.map(Full::new)).await.unwrap();
         let (head, body) = response.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
-        // Roles are read from the watch cache, which follows the store a moment later.
+        // The watch caches follow the store a moment later.
         tokio::time::sleep(READY_POLL).await;
         (head.status.as_u16(), head.headers, body)
     }

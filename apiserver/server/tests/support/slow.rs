@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use keelstone_etcd_api::pb;
 use keelstone_storage::testing::MemoryKv;
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
@@ -12,10 +12,13 @@ use tokio::{
     time::sleep,
 };
 
+const DELAYED_RESPONSES_MAX: usize = 1024;
+
 pub struct SlowKv {
     kv: Arc<MemoryKv>,
     prefix: &'static str,
     write_time: Duration,
+    watch_lag: watch::Sender<Duration>,
     is_held: watch::Sender<bool>,
     are_reads_held: watch::Sender<bool>,
 }
@@ -26,6 +29,7 @@ impl SlowKv {
             kv,
             prefix,
             write_time,
+            watch_lag: watch::Sender::default(),
             is_held: watch::Sender::new(false),
             are_reads_held: watch::Sender::new(false),
         })
@@ -34,6 +38,11 @@ impl SlowKv {
     /// While they are held, reads of the slow keys wait.
     pub fn hold_reads(&self, are_held: bool) {
         self.are_reads_held.send_replace(are_held);
+    }
+
+    /// Watches deliver each later response after this time.
+    pub fn delay_watches(&self, lag: Duration) {
+        self.watch_lag.send_replace(lag);
     }
 
     /// While they are held, watches deliver nothing and lose nothing.
@@ -101,8 +110,9 @@ impl EtcdKv for SlowKv {
         progress_requests: mpsc::Receiver<()>,
     ) -> Result<WatchStream, KvError> {
         let responses = self.kv.watch_with_progress(request, progress_requests).await?;
-        let is_held = self.is_held.subscribe();
-        Ok(Box::pin(responses.then(move |response| {
+        let (is_held, lag) = (self.is_held.subscribe(), self.watch_lag.subscribe());
+        let delayed = responses.map(move |response| sleep(*lag.borrow()).map(|()| response));
+        Ok(Box::pin(delayed.buffered(DELAYED_RESPONSES_MAX).then(move |response| {
             let mut is_held = is_held.clone();
             async move {
                 // An error means that the store is gone, and nobody holds the watch then.
