@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     io,
     sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -23,6 +24,9 @@ use crate::{
     text,
     webhook::Webhook,
 };
+
+/// kube-apiserver first tries a write on its cached object, and keeps the warnings of that attempt.
+const CACHE_LAG: Duration = Duration::from_millis(300);
 
 pub struct Pair<'a> {
     ours: &'a dyn Server,
@@ -72,18 +76,31 @@ impl Level for Pair<'_> {
     /// A difference counts only if a second run shows it too: kube-apiserver's admission reads caches that may lag.
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         match self.run(program, name).await? {
-            Verdict::Different(_) => self.run(&with_more_time(program), name).await,
+            Verdict::Different(_) => self.compare(&with_more_time(program), name, CACHE_LAG).await,
             verdict => Ok(verdict),
         }
     }
 
     async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
+        self.compare(program, name, Duration::ZERO).await
+    }
+}
+
+impl Pair<'_> {
+    /// Only kube-apiserver gets the time `lag` after each deletion, so that a stale read of ours still shows.
+    async fn compare(&self, program: &Program, name: &str, lag: Duration) -> io::Result<Verdict<Program>> {
         let mut script = program.script(&format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed)));
         let [mut ours, mut theirs] =
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
         let (mut codes, mut objects, mut definition) = (Vec::new(), BTreeMap::<String, Value>::new(), Value::Null);
         for (index, case) in script.cases.iter_mut().enumerate() {
-            let (ours, theirs) = join(ours.ask(case), theirs.ask(case)).await;
+            let their_turn = async {
+                if program.steps[..codes.len()].last().is_some_and(|step| step.line.starts_with("DELETE ")) {
+                    tokio::time::sleep(lag).await;
+                }
+                theirs.ask(case).await
+            };
+            let (ours, theirs) = join(ours.ask(case), their_turn).await;
             let failed = |who: &str, error| io::Error::other(format!("{who} did not answer `{}`: {error}", case.title));
             let ours = ours.map_err(|error| failed("Keelstone", error))?;
             let has_panicked = !case.waits() && theirs.as_ref().is_err_and(is_closed_connection);
@@ -163,10 +180,6 @@ fn with_more_time(program: &Program) -> Program {
     let mut program = program.clone();
     for step in &mut program.steps {
         step.line = step.line.replace("timeoutSeconds=1", "timeoutSeconds=5");
-        // kube-apiserver first tries a write on its cached object, and keeps the warnings of that attempt.
-        if step.line.starts_with("DELETE ") {
-            step.headers.push("Pause: 300ms".into());
-        }
     }
     let pauses = program.setup.iter_mut().flat_map(|step| &mut step.headers).filter(|line| line.starts_with("Pause:"));
     pauses.for_each(|line| *line = "Pause: 15s".into());

@@ -23,7 +23,7 @@ static RULES: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
         (r"(current|latest|resource version): \d+", "$1: <version>"),
         (r"in record \(\d+\)", "in record (<version>)"),
         (r":3[0-2]\d{3}/", ":<port>/"),
-        (r"\b(0|[1-9])[0-9]?s$", "<age>"),
+        (r"(\b\d\d?|^1[01]\d|^[2-9]m[1-9]\d?)s$", "<age>"),
         (r"^(10\.96\.\d+\.\d+|[\d.]+:\d+)$", "<address>"),
     ]
     .map(|(pattern, plain)| (pattern_of(pattern), plain))

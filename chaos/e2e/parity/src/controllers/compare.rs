@@ -15,7 +15,7 @@ use super::{
     recorded::Recorded,
     rest::rest,
     run::Run,
-    state::{State, ADOPTED, CLAIMS, LATE, PAUSED, REGROWN, RESUMED, SUSPENDED},
+    state::{State, ADOPTED, CLAIMS, LATE, PAUSED, REBOUND, REGROWN, RESUMED, SUSPENDED},
 };
 use crate::{
     alike::Difference,
@@ -128,6 +128,10 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
         Some(RESUMED)
     } else if has_missed_dependent(program, theirs) && all(is_further_deleted) {
         Some(LATE)
+    } else if changes_volume(program)
+        && all(|one| one.at.ends_with("/Unused") && one.ours.is_some() && one.theirs.is_some())
+    {
+        Some(REBOUND)
     } else {
         (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
     }
@@ -137,6 +141,15 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
 fn is_further_deleted(one: &Difference) -> bool {
     let is_of_deletion = ["deletion", "finalizers", "owners"].iter().any(|word| one.at.contains(word));
     one.at.starts_with("/Secret ") && (one.ours.is_none() || is_of_deletion)
+}
+
+/// The case of [`REBOUND`]: the last step concerns no pod, so the condition can only have been outdated before it.
+fn changes_volume(program: &Program) -> bool {
+    match program.steps.last() {
+        Some(Step::Change { kind, .. }) => kind == "PersistentVolume",
+        Some(Step::Create(object)) => meta::kind(object) == "PersistentVolume",
+        _ => false,
+    }
 }
 
 /// The cases of [`LATE`].

@@ -30,11 +30,13 @@ pub(super) const ADOPTED: &str =
     "A DaemonSet replaces adopted pods that have another template but the same `pod-template-generation`.";
 pub(super) const REGROWN: &str =
     "A StatefulSet with `whenScaled: Delete` keeps a claim if it scales up before that claim is deleted.";
+pub(super) const REBOUND: &str =
+    "The condition `Unused` of a lost claim is updated as soon as the claim is bound again.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 14] = [
+pub const INTENDED: [&str; 15] = [
     HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, ORPHANS, SUSPENDED, CLAIMS, PAUSED, RESUMED, LATE, ADOPTED,
-    REGROWN,
+    REGROWN, REBOUND,
 ];
 
 /// The length of the random part of a generated name.

@@ -4,7 +4,7 @@ use rand::{rngs::StdRng, Rng};
 use serde_json::{json, Value};
 
 use super::{
-    steps::{APPLY, JSON_PATCH},
+    steps::{APPLY, JSON_PATCH, MERGE},
     template::{sample, Extent},
     CATALOG,
 };
@@ -44,4 +44,17 @@ pub(super) fn change(random: &mut StdRng, kind: &str) -> Vec<Step> {
 /// Shows what admission has charged for the program's writes.
 pub(super) fn read_usage() -> Step {
     Step::new("the quota's usage", "GET", &format!("/api/v1/namespaces/{NAMESPACE}/resourcequotas/policy"))
+}
+
+/// Evicts the pod at `url` once it runs, because a pending pod costs its budget nothing, and shows both afterwards.
+pub(super) fn evict(random: &mut StdRng, url: &str, name: &str) -> [Step; 4] {
+    let ready = json!({"type": "Ready", "status": if random.random_bool(0.7) { "True" } else { "False" }});
+    let status = json!({"status": {"phase": "Running", "conditions": [ready]}});
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
+    [
+        Step::new("merge patch status", "PATCH", &format!("{url}/status?fieldManager=kubelet")).body(MERGE, status),
+        Step::new("eviction", "POST", &format!("{url}/eviction")).body("json", eviction),
+        Step::new("get", "GET", url),
+        Step::new("the budget", "GET", &format!("/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets/policy")),
+    ]
 }

@@ -21,7 +21,7 @@ use super::{
 use crate::program::Step;
 
 pub(super) const APPLY: &str = "apply-patch+yaml";
-const MERGE: &str = "merge-patch+json";
+pub(super) const MERGE: &str = "merge-patch+json";
 const STRATEGIC: &str = "strategic-merge-patch+json";
 pub(super) const JSON_PATCH: &str = "json-patch+json";
 /// The API server has special rules for `kubectl`.
@@ -107,6 +107,10 @@ impl<'a> Steps<'a> {
         }
         steps.extend(self.kind.policies.iter().any(|kind| kind == "ResourceQuota").then(policy::read_usage));
         self.choose_target();
+        if self.kind.policies.iter().any(|kind| kind == "PodDisruptionBudget") {
+            let url = self.url();
+            steps.extend(policy::evict(&mut self.random, &url, &self.name));
+        }
         steps.push(self.watch());
         for (plural, definition) in self.kind.needs.iter().filter(|_| owns_definition) {
             steps.push(Step::new("delete the definition", "DELETE", &url_of(plural, definition)));

@@ -7,7 +7,7 @@ use super::mismatch::{all_causes, Mismatch, OWNERS};
 use crate::{
     alike::{is_custom, value, Difference},
     generate::pointers,
-    program::TWICE,
+    program::{Step, TWICE},
     text,
 };
 
@@ -97,6 +97,20 @@ impl Mismatch<'_> {
         let is_unknown =
             |one: &Difference| one.ours.is_none() && ["/free", "/unknown"].iter().any(|name| one.at.ends_with(name));
         self.step.title == "apply" && is_custom(self.theirs) && is_removed && self.differences.iter().all(is_unknown)
+    }
+
+    /// This shows only in a version in which the field is no embedded resource, so after the write.
+    pub(super) fn has_stored_empty_metadata(&self) -> bool {
+        let is_applied_empty = |one: &Difference| {
+            let at = one.at.trim_start_matches("/body");
+            let applies = |step: &Step| step.title.starts_with("apply") && step.body.pointer(at) == one.theirs.as_ref();
+            at.rfind("/metadata/").is_some_and(|depth| depth > 0)
+                && one.ours.is_none()
+                && one.theirs.as_ref().is_some_and(|empty| value("", empty).is_none())
+                && self.before.pointer(at).is_none()
+                && self.earlier.iter().any(applies)
+        };
+        !self.definition.is_null() && self.differences.iter().all(is_applied_empty)
     }
 
     pub(super) fn keeps_item_without_key(&self) -> bool {

@@ -172,7 +172,9 @@ impl Mismatch<'_> {
             ["received a %!s(<nil>)", "merge key: "],
         );
         let message = self.internal_error();
+        let unknown = message.strip_prefix("unable to find api field").and_then(|rest| rest.split('"').nth(1));
         starts.iter().any(|start| message.starts_with(start))
+            || unknown.is_some_and(|field| self.has_sent(&format!("$setElementOrder/{field}")))
             || self.has_sent("$setElementOrder") && ends.iter().any(|end| message.ends_with(end))
     }
 
@@ -259,6 +261,7 @@ impl Mismatch<'_> {
         let mut conditions = self.step.body["status"]["conditions"].as_array().into_iter().flatten();
         let lacks_key = owners.contains("\"i:")
             || owners.contains(":null}\"")
+            || self.before["secrets"].as_array().is_some_and(|all| all.iter().any(|one| one["name"].is_null()))
             || conditions.any(|one| text(&one["type"]).is_empty());
         // Kubernetes then also discards the entries that the client has sent.
         let has_no_field = |cause: &Value| cause["field"] == "<nil>";
@@ -271,6 +274,13 @@ impl Mismatch<'_> {
 
     pub(super) fn counts_idle_update(&self) -> bool {
         self.is_only_in(&[GENERATION]) && self.is_unchanged()
+    }
+
+    pub(super) fn dates_idle_apply(&self) -> bool {
+        let is_time = |one: &Difference| one.at.starts_with(OWNERS) && one.at.ends_with("/time");
+        self.step.title.starts_with("apply")
+            && self.differences.iter().all(is_time)
+            && value("", self.ours) == value("", self.before)
     }
 
     pub(super) fn loses_metrics(&self) -> bool {

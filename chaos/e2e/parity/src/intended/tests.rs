@@ -129,3 +129,10 @@ fn a_reported_duplicate_is_excused_only_within_a_raw_field() {
     };
     assert_eq!(["opaque.parameters.a", "opaque.parameters", "data.a"].map(is_excused), [true, false, false]);
 }
+
+#[test]
+fn an_unknown_field_is_excused_only_if_the_patch_orders_it() {
+    let theirs = json!({"code": 500, "message": r#"unable to find api field in struct S for the json field "a""#});
+    let is_excused = |key: &str| is_intended("strategic patch", &json!({key: []}), &json!({}), &theirs);
+    assert_eq!(["$setElementOrder/a", "$setElementOrder/b", "a"].map(is_excused), [true, false, false]);
+}
