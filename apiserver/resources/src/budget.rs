@@ -95,7 +95,7 @@ pub fn spend(budget: &mut Value, pod: &Value, now_unix_s: i64) -> ApiResult<bool
         status["disruptedPods"][meta::name(pod)] = now.as_str().into();
     }
     if allowed == 1 {
-        let generation = meta::generation(budget);
+        let generation = int(budget, "status.observedGeneration");
         conditions::put(
             budget,
             json!({
