@@ -120,6 +120,10 @@ impl Resource for Namespaces {
 
     fn prepare_for_deletion(&self, object: &mut Value) {
         keelstone_machinery::meta::set_deletion_grace_period_s(object, None);
+        // Only its creator can have set one, and Kubernetes does not count the deletion.
+        if let Some(generation) = object["metadata"]["generation"].as_i64().filter(|generation| *generation > 1) {
+            keelstone_machinery::meta::set_generation(object, generation - 1);
+        }
         if let Some(status) = child(object, "status") {
             set(status, "phase", "Terminating");
         }
