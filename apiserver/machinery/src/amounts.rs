@@ -60,6 +60,15 @@ pub fn add(sum: &mut Amounts, more: Amounts) {
     }
 }
 
+/// The positive differences between `amounts` and `before`.
+pub fn beyond(amounts: Amounts, before: &Amounts) -> Amounts {
+    let more = |(name, amount): (String, Quantity)| {
+        let more = before.get(&name).map_or(amount, |before| amount.sub(*before));
+        (more > Quantity::from_units(0)).then_some((name, more))
+    };
+    amounts.into_iter().filter_map(more).collect()
+}
+
 /// Adds a pod's overhead to its limits. A resource whose limit is missing or zero stays unlimited.
 pub fn add_to_limits(limits: &mut Amounts, mut overhead: Amounts) {
     overhead.retain(|name, _| limits.get(name).is_some_and(|limit| !limit.is_zero()));

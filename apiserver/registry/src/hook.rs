@@ -21,6 +21,9 @@ pub trait WriteHook: Send + Sync {
         Ok(())
     }
 
+    /// Called before each attempt at an update. The attempts before it were based on an outdated object.
+    fn begin_attempt(&self) {}
+
     /// Called when an apply has merged its configuration without a conflict.
     fn merged(&self) {}
 

@@ -311,6 +311,7 @@ impl Update for Step<'_> {
         // A clone shares the tree of its object if that is there already, and both are looked at.
         self.old = current.inspect(|current| _ = current.value()).cloned();
         self.last = None;
+        self.hook.begin_attempt();
         let Some(current) = current else { return self.create().await };
         match self.change(current).await? {
             Verdict::Write { object, .. } if self.is_over(&object) => {

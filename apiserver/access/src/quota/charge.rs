@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use keelstone_machinery::{meta, quantity::Quantity};
+use keelstone_machinery::meta;
 use serde_json::{json, Value};
 
 use super::{
@@ -24,7 +24,7 @@ pub fn growth(quota: &Value, group: &str, resource: &str, new: &Value, old: Opti
             Amounts::new()
         }
     };
-    beyond(of(new), &old.map(of).unwrap_or_default())
+    amounts::beyond(of(new), &old.map(of).unwrap_or_default())
 }
 
 /// [`growth`], with what a new claim of devices uses of extended resources: that depends on classes, and on the claim's pod.
@@ -49,15 +49,6 @@ pub fn growth_in(
         more.extend(extended_usage(new, &values(&classes), pod.as_ref().map(|pod| &***pod), &values(&claims)));
     }
     more
-}
-
-/// The positive differences between `amounts` and `before`.
-pub(super) fn beyond(amounts: Amounts, before: &Amounts) -> Amounts {
-    let more = |(name, amount): (String, Quantity)| {
-        let more = before.get(&name).map_or(amount, |before| amount.sub(*before));
-        (more > Quantity::from_units(0)).then_some((name, more))
-    };
-    amounts.into_iter().filter_map(more).collect()
 }
 
 /// The quota's `status.used` after a write that adds `more`; `None` if the quota does not limit that.
@@ -133,6 +124,8 @@ fn missing(hard: &Amounts, pod: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use keelstone_machinery::quantity::Quantity;
+
     use super::*;
 
     fn quota(hard: Value, used: Value) -> Value {

@@ -76,7 +76,7 @@ pub fn extended_usage(claim: &Value, classes: &[&Value], pod: Option<&Value>, cl
         amounts::add(&mut used, names.map(|name| (name, *count)).into());
     }
     let paid = pod.filter(|pod| pays_for(pod, claim, claims)).map(|pod| usage("", "pods", pod));
-    super::charge::beyond(used, &paid.unwrap_or_default())
+    amounts::beyond(used, &paid.unwrap_or_default())
 }
 
 #[cfg(test)]

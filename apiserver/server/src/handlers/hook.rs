@@ -12,8 +12,9 @@ use keelstone_machinery::{gvk::GroupVersionKind, meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_storage::Phase;
 use serde_json::{json, Value};
+use tokio::sync::Mutex;
 
-use super::{owners, versions::StoreVersions, Call};
+use super::{owners, quota::Charged, versions::StoreVersions, Call};
 use crate::{
     allocate::ServiceAllocation,
     webhook::{AdmissionInput, Rounds},
@@ -27,8 +28,7 @@ pub(super) struct Hook<'a> {
     delete_options: Value,
     dry_run: bool,
     services: Option<ServiceAllocation>,
-    /// Whether quota has been charged, so that a retried write is charged once.
-    charged: AtomicBool,
+    charged: Mutex<Charged>,
     has_merged: AtomicBool,
 }
 
@@ -61,7 +61,7 @@ impl<'a> Hook<'a> {
         Self { call, request, delete_options: Value::Null, dry_run, services, charged, has_merged }
     }
 
-    /// Whether an apply has merged its configuration, even if it failed afterwards.
+    /// Whether the last attempt has merged its patch, even if it failed afterwards.
     pub(super) fn has_merged(&self) -> bool {
         self.has_merged.load(Ordering::Relaxed)
     }
@@ -204,6 +204,11 @@ impl WriteHook for Hook<'_> {
         self.call.state.authorizer.authorize_fresh(&attributes).await.check(&attributes)
     }
 
+    fn begin_attempt(&self) {
+        *self.call.notes() = Notes::default();
+        self.has_merged.store(false, Ordering::Relaxed);
+    }
+
     fn merged(&self) {
         self.has_merged.store(true, Ordering::Relaxed);
     }
@@ -221,7 +226,6 @@ impl WriteHook for Hook<'_> {
             (self.is_scale().then(|| store.scale_of(object)), old.map(|old| self.as_admitted(old)));
         let (versions, seen) = (StoreVersions::new(&request, store), scale.as_mut().unwrap_or(object));
         let outcome = self.run_mutating(&request, &versions, seen, seen_old.as_deref(), &mut notes).await;
-        // The notes of an earlier attempt, which lost its compare-and-set, are replaced.
         *self.call.notes() = notes;
         let is_changed = outcome?;
         if let Some(original) = versions.original.get() {
@@ -266,11 +270,8 @@ impl WriteHook for Hook<'_> {
         let outcome = self.run_validating(&request, object, old, &mut notes).await;
         *self.call.notes() = notes;
         outcome?;
-        let is_counted = operation != Operation::Connect && !self.charged.load(Ordering::Relaxed);
-        let Some(object) = object.filter(|_| is_counted) else { return Ok(()) };
-        self.call.charge_quotas(&request, object, old, self.dry_run).await?;
-        self.charged.store(true, Ordering::Relaxed);
-        Ok(())
+        let Some(object) = object.filter(|_| operation != Operation::Connect) else { return Ok(()) };
+        self.call.charge_quotas(&request, object, old, &mut *self.charged.lock().await).await
     }
 
     async fn written(&self, _operation: Operation, object: Option<&Value>, old: Option<&Value>) {

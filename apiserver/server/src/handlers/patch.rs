@@ -10,7 +10,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
     zeros,
 };
-use keelstone_registry::PatchRequest;
+use keelstone_registry::{PatchRequest, WriteHook};
 use serde_json::Value;
 
 use super::{hook::Hook, Call};
@@ -174,8 +174,12 @@ impl Patch {
         *self.warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// The warnings of the last attempt.
+    pub(super) fn warnings(&self, hook: &Hook<'_>) -> Vec<String> {
+        match hook.has_merged() {
+            true => self.warnings.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            false => Vec::new(),
+        }
     }
 }
 
@@ -207,18 +211,14 @@ impl Call<'_> {
                 // An apply to a subresource creates nothing, so a missing object is the first error.
                 self.store.get(namespace, name, "").await?;
             }
-            let warnings = checked?;
-            let outcome = self.store.apply(&request, namespace, name, &patch.body, patch.force, &hook).await;
-            if hook.has_merged() {
-                patch.warn(warnings);
-            }
-            outcome
+            patch.warn(checked?);
+            self.store.apply(&request, namespace, name, &patch.body, patch.force, &hook).await
         } else {
-            let make = |current: Option<&Value>| patch.put_on(current);
+            let make = |current: Option<&Value>| patch.put_on(current).inspect(|_| hook.merged());
             self.store.patch(&request, namespace, name, &PatchRequest { make: &make, apply: false }, &hook).await
         };
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
-        self.warn(patch.warnings());
+        self.warn(patch.warnings(&hook));
         self.written(&outcome?)
     }
 }

@@ -1,10 +1,12 @@
 //! ResourceQuota admission: what a write adds is charged to the quotas of its namespace before it is made.
 //! The quota controller takes back what was charged for a write that then failed.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use keelstone_access::{
     admission::{Operation, Request},
-    quota::{can_grow, charge_to, counts, growth_in, Amounts},
+    quota::{amounts, can_grow, charge_to, counts, growth_in, Amounts},
 };
 use keelstone_machinery::{
     apply, meta,
@@ -16,6 +18,10 @@ use serde_json::Value;
 
 use super::Call;
 
+/// What the attempts at one write have charged, by quota. A later attempt may be based on a smaller object or on none, and
+/// then pays the difference.
+pub(super) type Charged = BTreeMap<String, Amounts>;
+
 impl Call<'_> {
     /// # Errors
     /// 403 for what a quota does not allow; the store's.
@@ -24,7 +30,7 @@ impl Call<'_> {
         request: &Request,
         object: &Value,
         old: Option<&Value>,
-        dry_run: bool,
+        charged: &mut Charged,
     ) -> ApiResult<()> {
         let (group, resource) = (request.group.as_str(), request.resource.as_str());
         let counted = can_grow(group, resource, &request.subresource);
@@ -39,7 +45,8 @@ impl Call<'_> {
         let is_new_pod = group.is_empty() && resource == "pods" && is_new;
         for quota in quotas {
             let new_pod = (is_new_pod && counts(&quota, group, resource, object)).then_some(object);
-            let more = growth_in(&*self.state.lister, &quota, group, resource, object, old);
+            let paid = charged.entry(meta::name(&quota).into()).or_default();
+            let more = amounts::beyond(growth_in(&*self.state.lister, &quota, group, resource, object, old), paid);
             if (more.is_empty() && new_pod.is_none())
                 || matches!(charge_to(&quota, &request.subresource, &more, new_pod), Ok(None))
             {
@@ -48,7 +55,10 @@ impl Call<'_> {
             let key = format!("{}/{}", request.namespace, meta::name(&quota));
             let mut charge =
                 Charge { request, more, new_pod, schema: store.resource().schema(), now: self.now_rfc3339() };
-            store.storage().update(&key, &Preconditions::default(), &mut charge, dry_run).await?;
+            store.storage().update(&key, &Preconditions::default(), &mut charge, request.dry_run).await?;
+            if !request.dry_run {
+                amounts::add(paid, charge.more);
+            }
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 use http::{Response, StatusCode};
 use keelstone_machinery::{gvk::GroupVersionKind, status::ApiResult};
-use keelstone_registry::PatchRequest;
+use keelstone_registry::{PatchRequest, WriteHook};
 use keelstone_resources::SCALE;
 use serde_json::Value;
 
@@ -28,9 +28,9 @@ impl Call<'_> {
             (self.store.update_scale(&request, namespace, name, &change, &hook).await, warnings)
         } else {
             let patch = Patch::read(self, &body, &schema, &request.manager)?;
-            let make = |current: Option<&Value>| patch.put_on(current);
+            let make = |current: Option<&Value>| patch.put_on(current).inspect(|_| hook.merged());
             let change = PatchRequest { make: &make, apply: patch.is_apply() };
-            (self.store.update_scale(&request, namespace, name, &change, &hook).await, patch.warnings())
+            (self.store.update_scale(&request, namespace, name, &change, &hook).await, patch.warnings(&hook))
         };
         self.warn(warnings);
         self.one_of(SCALE, StatusCode::OK, outcome?.into())

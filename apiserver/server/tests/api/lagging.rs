@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use http::Request;
 use keelstone_env::Env;
+use keelstone_parity::{alike, generate, server::Session};
 use keelstone_storage::testing::MemoryKv;
 use serde_json::{json, Value};
 
@@ -21,6 +23,62 @@ async fn set(server: &TestServer, url: &str, path: &str, value: Value) {
     let (code, answer) =
         server.json(admin(), "PATCH", url, &json!([{"op": "add", "path": path, "value": value}])).await;
     assert_eq!(code, 200, "{answer}");
+}
+
+/// `LAGGING_PROGRAMS=2000` runs more of them.
+#[tokio::test(start_paused = true)]
+async fn generated_programs_get_the_same_answers_with_and_without_lag() {
+    let (quick, lagging) = (TestServer::start().await, TestServer::start_lagging().await);
+    let mut found = Vec::new();
+    for seed in 0..std::env::var("LAGGING_PROGRAMS").map_or(30, |count| count.parse().unwrap()) {
+        let script = generate::program(seed).script(&format!("seed-{seed}"));
+        // A conversion webhook needs a real socket, and so real time.
+        if script.to_string().contains(r#""strategy":"Webhook""#) {
+            continue;
+        }
+        let [mut quick, mut lagging] = [&quick, &lagging].map(|server| Session::new(server, &script));
+        for (index, case) in script.cases.iter().enumerate() {
+            let (late, expected) = tokio::try_join!(lagging.ask(case), quick.ask(case)).unwrap();
+            let differences = late.zip(expected).map(|(late, expected)| alike::differences(&late, &expected));
+            if let Some(last) = differences.unwrap_or_default().last() {
+                found.push(format!("seed {seed}, request {index} ({}): {last}", case.title));
+                break;
+            }
+        }
+    }
+    assert!(found.is_empty(), "`ours` is the lagging server:\n{}", found.join("\n"));
+}
+
+/// Applies a Service with this number of node ports, or deletes it if that is 0.
+async fn hold_ports(server: &TestServer, count: u64) {
+    let url = "/api/v1/namespaces/default/services/s?fieldManager=m";
+    if count == 0 {
+        server.json(admin(), "DELETE", url, &Value::Null).await;
+        return;
+    }
+    let ports: Value = (1..=count).map(|port| json!({"name": format!("p{port}"), "port": port})).collect();
+    let spec = json!({"type": "NodePort", "ports": ports});
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": spec});
+    let request = Request::patch(url).header("content-type", "application/apply-patch+yaml");
+    assert!(server.send(admin(), request.body(service.to_string().into()).unwrap()).await.0 < 300);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quota_is_charged_for_the_growth_of_the_stored_object() {
+    let (server, quotas) = (TestServer::start_lagging().await, "/api/v1/namespaces/default/resourcequotas");
+    let (status, ports) = (format!("{quotas}/q/status"), |count: u64| json!({"services.nodeports": count.to_string()}));
+    server.create(quotas, &json!({"metadata": {"name": "q"}, "spec": {"hard": ports(9)}})).await;
+    for [cached, stored, wanted] in (0..64_u64).map(|digits| [digits / 16, digits / 4 % 4, digits % 4]) {
+        hold_ports(&server, cached).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        hold_ports(&server, stored).await;
+        set(&server, &status, "/status", json!({"hard": ports(9), "used": ports(0)})).await;
+        hold_ports(&server, wanted).await;
+        // The first attempt is based on the cached object, if there is one. The controller takes back what is too much.
+        let least = if cached == 0 { stored } else { stored.min(cached) };
+        let quota = server.json(admin(), "GET", &status, &Value::Null).await.1;
+        assert_eq!(quota["status"]["used"], ports(wanted.saturating_sub(least)), "{cached}, {stored}, {wanted}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,5 +130,19 @@ async fn a_write_succeeds_after_a_second_if_the_caches_never_see_it() {
         let start = Env::os().now();
         server.create(url, &json!({"metadata": {"name": "a"}})).await;
         assert_eq!((Env::os().now() - start).as_secs(), seconds, "{url}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_has_no_warnings_about_an_outdated_object() {
+    let (server, services) = (TestServer::start_lagging().await, "/api/v1/namespaces/default/services");
+    let spec = json!({"ports": [{"port": 1}], "externalIPs": ["192.0.2.1"]});
+    server.create(services, &json!({"metadata": {"name": "s"}, "spec": spec})).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    for expected in [(200, true), (404, false)] {
+        let patch = Request::patch(format!("{services}/s")).header("content-type", "application/merge-patch+json");
+        let (code, headers, _) = server.send(admin(), patch.body(r#"{"unknown":1}"#.into()).unwrap()).await;
+        assert_eq!((code, headers.contains_key("warning")), expected);
+        hold_ports(&server, 0).await;
     }
 }

@@ -71,7 +71,7 @@ impl TestServer {
         let kv = MemoryKv::new();
         let slow = slow::SlowKv::new(kv.clone(), "/none", Duration::ZERO);
         let running = start_on(Env::os(), slow.clone(), |_| {}).await;
-        slow.delay_watches(10 * READY_POLL);
+        slow.delay_watches(25 * READY_POLL);
         Self { running, kv }
     }
 

@@ -48,7 +48,7 @@ impl Step {
 }
 
 impl Program {
-    pub(crate) fn script(&self, namespace: &str) -> Script {
+    pub fn script(&self, namespace: &str) -> Script {
         let as_setup = |step: &Step| step.clone().header("Setup", "true");
         let steps = self.steps.iter().flat_map(|step| once(step.clone()).chain(step.awaited.iter().map(as_setup)));
         let mut text = String::new();
