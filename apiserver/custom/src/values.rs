@@ -1,4 +1,6 @@
-//! Whether values are what their schema asks for, in the words of the original.
+//! Whether values are what their schema asks for, in Kubernetes' words.
+
+use std::cmp::Reverse;
 
 use keelstone_cel::formats;
 use keelstone_machinery::{
@@ -211,7 +213,7 @@ fn check_alternatives(schema: &Schema, value: &Value, at: &Step, causes: &mut Ca
         let found: Vec<Causes> = checks.any_of.iter().map(errors).collect();
         if found.iter().all(|found| !found.is_empty()) {
             refuse("validate at least one schema (anyOf)");
-            more.extend(fewest(found));
+            more.extend(nearest(&checks.any_of, found, value));
         }
     }
     if !checks.one_of.is_empty() {
@@ -219,7 +221,7 @@ fn check_alternatives(schema: &Schema, value: &Value, at: &Step, causes: &mut Ca
         match found.iter().filter(|found| found.is_empty()).count() {
             0 => {
                 refuse("validate one and only one schema (oneOf). Found none valid");
-                more.extend(fewest(found));
+                more.extend(nearest(&checks.one_of, found, value));
             }
             1 => {}
             count => {
@@ -240,9 +242,21 @@ fn check_alternatives(schema: &Schema, value: &Value, at: &Step, causes: &mut Ca
     causes.extend(more);
 }
 
-/// The alternative that the value is nearest to.
-fn fewest(found: Vec<Causes>) -> Causes {
-    found.into_iter().min_by_key(Causes::len).unwrap_or_default()
+/// The errors of the first alternative that describes the most parts of the value.
+fn nearest(alternatives: &[Schema], found: Vec<Causes>, value: &Value) -> Causes {
+    let best = alternatives.iter().zip(found).min_by_key(|(schema, _)| Reverse(described(schema, value)));
+    best.map(|(_, causes)| causes).unwrap_or_default()
+}
+
+/// The depth is that of the schema.
+fn described(schema: &Schema, value: &Value) -> usize {
+    1 + match (value, &schema.items) {
+        (Value::Object(map), _) => {
+            map.iter().filter_map(|(name, field)| Some(described(schema.field(name)?, field))).sum()
+        }
+        (Value::Array(list), Some(inner)) => list.iter().map(|item| described(inner, item)).sum(),
+        _ => 0,
+    }
 }
 
 #[cfg(test)]
