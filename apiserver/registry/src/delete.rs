@@ -167,6 +167,7 @@ impl Step<'_> {
     }
 
     fn decide(&mut self, current: &Value) -> Verdict {
+        self.last = None;
         if meta::deletion_timestamp(current).is_some() {
             self.shorten(current)
         } else {

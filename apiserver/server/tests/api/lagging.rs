@@ -30,7 +30,9 @@ async fn set(server: &TestServer, url: &str, path: &str, value: Value) {
 async fn generated_programs_get_the_same_answers_with_and_without_lag() {
     let (quick, lagging) = (TestServer::start().await, TestServer::start_lagging().await);
     let mut found = Vec::new();
-    for seed in 0..std::env::var("LAGGING_PROGRAMS").map_or(30, |count| count.parse().unwrap()) {
+    for number in 0..std::env::var("LAGGING_PROGRAMS").map_or(30, |count| count.parse().unwrap()) {
+        // Every second program is a focused one.
+        let seed = number + number % 2 * 1_000_000_000_000;
         let script = generate::program(seed).script(&format!("seed-{seed}"));
         // A conversion webhook needs a real socket, and so real time.
         if script.to_string().contains(r#""strategy":"Webhook""#) {
@@ -39,6 +41,8 @@ async fn generated_programs_get_the_same_answers_with_and_without_lag() {
         let [mut quick, mut lagging] = [&quick, &lagging].map(|server| Session::new(server, &script));
         for (index, case) in script.cases.iter().enumerate() {
             let (late, expected) = tokio::try_join!(lagging.ask(case), quick.ask(case)).unwrap();
+            // A validation error may quote a randomly allocated address.
+            let expected = expected.map(|one| if one.code == 422 { alike::without_wording(one) } else { one });
             let differences = late.zip(expected).map(|(late, expected)| alike::differences(&late, &expected));
             if let Some(last) = differences.unwrap_or_default().last() {
                 found.push(format!("seed {seed}, request {index} ({}): {last}", case.title));
