@@ -15,7 +15,7 @@ use super::{
     recorded::Recorded,
     rest::rest,
     run::Run,
-    state::{State, ADOPTED, CLAIMS, LATE, PAUSED, REBOUND, REGROWN, RESUMED, SUSPENDED},
+    state::{State, ADOPTED, BATCHES, CLAIMS, LATE, PAUSED, REBOUND, REGROWN, RESUMED, SUSPENDED},
 };
 use crate::{
     alike::Difference,
@@ -109,12 +109,18 @@ fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Opt
     let is_adoption =
         |one: &Difference| one.theirs.is_none() && !one.at.contains("/owners/") && ADOPTION.is_match(&one.at);
     let is_updated_count = |one: &Difference| one.at.ends_with("/updatedNumberScheduled");
+    let is_early_claim = |one: &Difference| {
+        let claim = one.at.strip_prefix("/PersistentVolumeClaim ").filter(|_| one.ours.is_none());
+        claim.is_some_and(|name| theirs.is_claim_of_later_pod(name))
+    };
     if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
         Some(SUSPENDED)
     } else if is_recreated && theirs.has_waiting_set() && all(is_adoption) {
         Some(CLAIMS)
     } else if theirs.has_condemned_claim() && all(|one| ADOPTION.is_match(&one.at)) {
         Some(REGROWN)
+    } else if differences.iter().all(is_early_claim) {
+        Some(BATCHES)
     } else if is_recreated
         && theirs.has_mistaken_pod()
         && differences.iter().any(is_updated_count)

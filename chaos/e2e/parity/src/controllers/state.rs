@@ -32,11 +32,13 @@ pub(super) const REGROWN: &str =
     "A StatefulSet with `whenScaled: Delete` keeps a claim if it scales up before that claim is deleted.";
 pub(super) const REBOUND: &str =
     "The condition `Unused` of a lost claim is updated as soon as the claim is bound again.";
+pub(super) const BATCHES: &str =
+    "While the pods of a `Parallel` StatefulSet are refused, fewer of them may get their claims.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 15] = [
+pub const INTENDED: [&str; 16] = [
     HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, ORPHANS, SUSPENDED, CLAIMS, PAUSED, RESUMED, LATE, ADOPTED,
-    REGROWN, REBOUND,
+    REGROWN, REBOUND, BATCHES,
 ];
 
 /// The length of the random part of a generated name.
@@ -187,16 +189,27 @@ impl State {
 
     /// The case of [`REGROWN`]: a claim is still to be deleted with a pod that the StatefulSet needs again.
     pub fn has_condemned_claim(&self) -> bool {
-        let is_needed = |ordinal: i64| {
-            self.objects("StatefulSet").any(|set| {
-                let [start, count] = [&set["spec"]["ordinals"]["start"], &set["spec"]["replicas"]]
-                    .map(|number| number.as_i64().unwrap_or(0));
-                (start..start + count).contains(&ordinal)
-            })
-        };
         let is_of_pod = |claim: &&Value| claim["metadata"]["ownerReferences"][0]["kind"] == "Pod";
         let claims = self.objects("PersistentVolumeClaim").filter(is_of_pod);
-        claims.filter_map(|claim| meta::name(claim).rsplit_once('-')?.1.parse().ok()).any(is_needed)
+        claims.filter_map(|claim| ordinal_of(meta::name(claim))).any(|ordinal| self.needs_pod(ordinal))
+    }
+
+    /// The case of [`BATCHES`]: the claim is for a missing pod other than the first one.
+    pub fn is_claim_of_later_pod(&self, name: &str) -> bool {
+        let is_missing = |ordinal| {
+            self.needs_pod(ordinal) && self.objects("Pod").all(|pod| ordinal_of(meta::name(pod)) != Some(ordinal))
+        };
+        self.events.contains("StatefulSet Warning FailedCreate")
+            && self.objects("StatefulSet").any(|set| set["spec"]["podManagementPolicy"] == "Parallel")
+            && ordinal_of(name).is_some_and(|ordinal| is_missing(ordinal) && (0..ordinal).any(is_missing))
+    }
+
+    fn needs_pod(&self, ordinal: i64) -> bool {
+        self.objects("StatefulSet").any(|set| {
+            let [start, count] = [&set["spec"]["ordinals"]["start"], &set["spec"]["replicas"]]
+                .map(|number| number.as_i64().unwrap_or(0));
+            (start..start + count).contains(&ordinal)
+        })
     }
 
     /// The real objects of a kind.
@@ -222,6 +235,10 @@ impl State {
         }
         state
     }
+}
+
+fn ordinal_of(name: &str) -> Option<i64> {
+    name.rsplit_once('-')?.1.parse().ok()
 }
 
 /// The node that a DaemonSet has made this pod for.

@@ -3,7 +3,7 @@
 use keelstone_machinery::meta;
 use serde_json::Value;
 
-use super::mismatch::{all_causes, Mismatch, OWNERS};
+use super::mismatch::{all_causes, Mismatch, GENERATION, OWNERS};
 use crate::{
     alike::{is_custom, value, Difference},
     generate::pointers,
@@ -94,9 +94,14 @@ impl Mismatch<'_> {
 
     pub(super) fn returns_pruned_field(&self) -> bool {
         let is_removed = meta::deletion_timestamp(self.theirs).is_some() && meta::finalizers(self.theirs).is_empty();
-        let is_unknown =
-            |one: &Difference| one.ours.is_none() && ["/free", "/unknown"].iter().any(|name| one.at.ends_with(name));
-        self.step.title == "apply" && is_custom(self.theirs) && is_removed && self.differences.iter().all(is_unknown)
+        let is_pruned = |one: &Difference| {
+            one.ours.is_none() && self.step.body.pointer(one.at.trim_start_matches("/body")).is_some()
+        };
+        self.step.title == "apply"
+            && is_custom(self.theirs)
+            && is_removed
+            && self.differences.iter().any(is_pruned)
+            && self.differences.iter().all(|one| is_pruned(one) || one.at == GENERATION)
     }
 
     /// This shows only in a version in which the field is no embedded resource, so after the write.

@@ -14,7 +14,7 @@ use crate::{
 };
 
 pub(super) const OWNERS: &str = "/body/metadata/managedFields";
-const GENERATION: &str = "/body/metadata/generation";
+pub(super) const GENERATION: &str = "/body/metadata/generation";
 /// The faults of a configuration that kube-apiserver finds only when it decodes the merged object.
 const FOUND_AFTER_CONFLICTS: [&str; 8] = [
     "JSONSchemaProps.",
