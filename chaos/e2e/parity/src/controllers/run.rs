@@ -174,6 +174,9 @@ impl<'a> Run<'a> {
                 if matches!(event, PodEvent::Relabeled) {
                     // Kubernetes does not look at a budget again when a pod leaves it.
                     self.poke(state, "PodDisruptionBudget").await?;
+                } else if meta::kind(workload) == "Service" {
+                    // Nor at a Service when a pod finishes that was not ready.
+                    self.poke_one("Service", name).await?;
                 }
             }
         }
