@@ -193,7 +193,7 @@ impl<'a> Writer<'a> {
             Value::Array(given) if self.subresource.is_empty() => Some(given),
             _ => None,
         };
-        let (mut listed, is_edited) = match given {
+        let (listed, is_edited) = match given {
             Some(given) if given.len() <= 1 && given.iter().all(|entry| entry == &json!({})) => (Vec::new(), true),
             Some(given) if given == stored => (given, false),
             Some(given) if check_managers(&given).is_ok() => (given, true),
@@ -202,7 +202,6 @@ impl<'a> Writer<'a> {
         if old.is_some() && listed.is_empty() {
             return;
         }
-        listed.retain(|entry| self.can_read(entry["apiVersion"].as_str().unwrap_or_default()));
         let empty = json!({});
         let (old, mut mine) = (old.unwrap_or(&empty), self.entry(false));
         let own = self.reach(compare_stored(self.schema, old, new));
@@ -212,6 +211,7 @@ impl<'a> Writer<'a> {
             true => (listed.iter().filter_map(Entry::from_value).collect(), Vec::new()),
             false => managed::read_concerned(listed, &mine, [&own.written, &own.removed]),
         };
+        entries.retain(|entry| self.can_read(&entry.api_version));
         self.adapt(&mut entries);
         let changes = self.in_all_versions(own, old, new, &entries).await.ok();
         let Some(changes) = changes.filter(|changes| !changes.has_duplicates) else {

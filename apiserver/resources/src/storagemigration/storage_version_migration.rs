@@ -59,7 +59,8 @@ pub static STORAGE_VERSION_MIGRATIONS: Kind = Kind {
             "" => text(object, "spec.resource.resource").to_owned(),
             group => format!("{}.{group}", text(object, "spec.resource.resource")),
         };
-        let state = ["Running", ENDS[0], ENDS[1]].into_iter().rfind(|kind| is(object, kind));
+        let mut kinds = items(object, CONDITIONS).iter().map(|one| text(one, "type"));
+        let state = kinds.rfind(|kind| (*kind == "Running" || ENDS.contains(kind)) && is(object, kind));
         vec![columns::name(object), resource.into(), state.unwrap_or("Unknown").into()]
     })
 };
