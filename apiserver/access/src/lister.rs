@@ -82,6 +82,14 @@ pub trait Lister: Send + Sync + 'static {
     async fn catch_up(&self, _group: &str, _resource: &str) -> bool {
         false
     }
+
+    /// [`Lister::catch_up`] for a write, which cannot succeed without the store anyway.
+    ///
+    /// # Errors
+    /// 503 or 504 if the store cannot be asked.
+    async fn refresh(&self, _group: &str, _resource: &str) -> ApiResult<()> {
+        Ok(())
+    }
 }
 
 /// A lister over a fixed set of objects, for tests.

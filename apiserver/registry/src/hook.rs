@@ -24,7 +24,7 @@ pub trait WriteHook: Send + Sync {
     /// Called before each attempt at an update. The attempts before it were based on an outdated object.
     fn begin_attempt(&self) {}
 
-    /// Called when an apply has merged its configuration without a conflict.
+    /// Called when a patch or an applied configuration has been merged without a conflict.
     fn merged(&self) {}
 
     /// Mutating admission. Runs after the request was merged into the current state, and before the strategy

@@ -195,10 +195,12 @@ impl Lister for CacheLister {
     }
 
     async fn catch_up(&self, group: &str, resource: &str) -> bool {
-        let Some(storage) = self.storage(group, resource) else {
-            return false;
-        };
+        self.refresh(group, resource).await.is_ok()
+    }
+
+    async fn refresh(&self, group: &str, resource: &str) -> ApiResult<()> {
+        let storage = self.storage(group, resource).ok_or_else(ApiStatus::no_such_path)?;
         // The newest list is read from the cache once that has got there; a namespace without a name has no objects.
-        storage.list("/", ListOptions::default()).await.is_ok()
+        storage.list("/", ListOptions::default()).await.map(drop)
     }
 }

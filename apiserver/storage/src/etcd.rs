@@ -130,6 +130,8 @@ impl EtcdStorage {
                     current.as_ref().is_some_and(|c| self.config.is_stored_as(c, object))
                 }
                 Ok(Verdict::Delete) => current.is_none(),
+                // The decision has already waited for the store, and another read would double the client's wait.
+                Err(error) if matches!(error.code, 503 | 504) => return Err(error.clone()),
                 Ok(Verdict::Keep) | Err(_) => true,
             };
             if stale && (keeps || dry_run) {

@@ -203,9 +203,9 @@ impl Admission {
         node::check_node_writes(request, object, old, &self.lister, &self.authorizer).await?;
         // These two checks grant privileges, so they must see what was just written through another master.
         if rbac::reads_roles(request) {
-            self.lister.catch_up(&request.group, "roles").await;
+            self.lister.refresh(&request.group, "roles").await?;
         } else if devices::new_admin_access(request, object, old).is_some() {
-            self.lister.catch_up("", "namespaces").await;
+            self.lister.refresh("", "namespaces").await?;
         }
         let checks = |rights: &Rights<'_>| {
             signers::check(request, rights, object, old)?;

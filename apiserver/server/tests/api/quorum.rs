@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::support::{admin, user, TestServer};
 use bytes::Bytes;
 use http::Request;
-use serde_json::Value;
+use serde_json::{json, Value};
 use tokio::time::Instant;
 
 /// Every answer is there within this time.
@@ -18,6 +18,26 @@ async fn ask(server: &TestServer, who: &str, method: &str, url: &str, body: &str
     let (code, _, body) = server.send(who, request).await;
     assert!(started.elapsed() < ANSWER_WITHIN, "{method} {url} took {:?}", started.elapsed());
     (code, serde_json::from_slice(&body).unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&body).into())))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_whose_admission_needs_the_store_waits_for_it_only_once() {
+    let server = TestServer::start().await;
+    server.allow_dev(&["create", "patch"]).await;
+    let roles = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
+    let set = |path: &str, value: Value| json!([{"op": "add", "path": path, "value": value}]);
+    let label = set("/metadata/labels", json!({"pod-security.kubernetes.io/enforce": "baseline"}));
+    server.kv.set_down(true);
+    for (method, url, body) in [
+        ("POST", roles, json!({"metadata": {"name": "r"}})),
+        ("PATCH", &format!("{roles}/dev"), label.clone()),
+        ("PATCH", "/api/v1/namespaces/default", label),
+        ("PATCH", "/api/v1/namespaces/default/services/kubernetes", set("/spec/type", json!("NodePort"))),
+    ] {
+        let started = Instant::now();
+        let (code, status) = server.json(user("ann", "dev"), method, url, &body).await;
+        assert!(code >= 503 && started.elapsed() < ANSWER_WITHIN, "{url} after {:?}: {status}", started.elapsed());
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -37,7 +57,7 @@ async fn without_a_quorum_memory_answers_and_nothing_hangs() {
     let (code, list) = ask(&server, "admin", "GET", namespaces, "").await;
     assert_eq!((code, list["items"].as_array().map(Vec::len)), (200, Some(4)));
     assert_eq!(ask(&server, "alice", "GET", namespaces, "").await.0, 403);
-    let review = serde_json::json!({"spec": {"token": token}}).to_string();
+    let review = json!({"spec": {"token": token}}).to_string();
     let (_, answer) = ask(&server, "admin", "POST", "/apis/authentication.k8s.io/v1/tokenreviews", &review).await;
     assert_eq!(answer["status"]["authenticated"], true);
 

@@ -187,7 +187,7 @@ impl PodSecurity<'_> {
                 notes.warn(format!("namespace {:?} {text} ({ignored}) will be ignored", request.name));
             }
         } else if old.is_some() {
-            self.lister.catch_up("", "pods").await;
+            self.lister.refresh("", "pods").await?;
             let pods = self.lister.list_once("", "pods", Some(&request.name));
             for text in existing::warnings(&request.name, policy.enforce, pods, self.config, self.env).await {
                 notes.warn(text);
