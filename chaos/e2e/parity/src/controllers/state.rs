@@ -12,35 +12,6 @@ use serde_json::{json, Map, Value};
 use super::{cluster::Cached, endpoints};
 use crate::plain::pattern_of;
 
-const HASHES: &str = "Template hashes differ, and so do the names of ReplicaSets and ControllerRevisions.";
-const MESSAGES: &str =
-    "The wording of events differs, and that of the conditions `ReplicaFailure` and `DisruptionAllowed`.";
-const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediately.";
-const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
-const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
-const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
-const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
-pub(super) const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
-pub(super) const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
-pub(super) const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
-pub(super) const RESUMED: &str = "A resumed Deployment is `Progressing` as soon as it creates a ReplicaSet.";
-pub(super) const LATE: &str =
-    "A deletion in the foreground also deletes the dependents that are added while it waits, or form a cycle.";
-pub(super) const ADOPTED: &str =
-    "A DaemonSet replaces adopted pods that have another template but the same `pod-template-generation`.";
-pub(super) const REGROWN: &str =
-    "A StatefulSet with `whenScaled: Delete` keeps a claim if it scales up before that claim is deleted.";
-pub(super) const REBOUND: &str =
-    "The condition `Unused` of a lost claim is updated as soon as the claim is bound again.";
-pub(super) const BATCHES: &str =
-    "While the pods of a `Parallel` StatefulSet are refused, fewer of them may get their claims.";
-
-/// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 16] = [
-    HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS, ORPHANS, SUSPENDED, CLAIMS, PAUSED, RESUMED, LATE, ADOPTED,
-    REGROWN, REBOUND, BATCHES,
-];
-
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
 /// Which of these a rollout shows at rest depends on the order of the controller's last passes.
@@ -53,7 +24,7 @@ const THEIR_RACES: [&str; 3] = [
     "PodDisruptionBudget Warning CalculateExpectedPodCountFailed",
     "StatefulSet Warning FailedUpdate",
 ];
-/// Either side can report this before a deleted pod has been replaced, and we also for a relabeled one ([`BUDGETS`]).
+/// Either side can report this before a deleted pod has been replaced, and we also for a relabeled one.
 const NO_PODS: &str = "PodDisruptionBudget Normal NoPods";
 
 /// Programs set only times in the first hour of a year.
@@ -143,75 +114,6 @@ impl State {
         self.events.extend(theirs.events.get(NO_PODS).filter(|_| has_pods).cloned());
     }
 
-    /// The case of [`SUSPENDED`]: kube-apiserver refuses to finish a Job that has no start time.
-    pub fn has_stuck_job(&self) -> bool {
-        let is_decided =
-            |condition: &Value| condition["type"] == "SuccessCriteriaMet" || condition["type"] == "FailureTarget";
-        let mut unstarted =
-            self.objects("Job").map(|job| &job["status"]).filter(|status| status["startTime"].is_null());
-        unstarted.any(|status| status["conditions"].as_array().is_some_and(|all| all.iter().any(is_decided)))
-    }
-
-    /// The case of [`CLAIMS`]: Kubernetes stops at the first pod that is not available.
-    pub fn has_waiting_set(&self) -> bool {
-        self.objects("StatefulSet").any(|set| {
-            set["spec"]["podManagementPolicy"] == "OrderedReady"
-                && set["status"]["availableReplicas"].as_i64() < set["spec"]["replicas"].as_i64()
-        })
-    }
-
-    /// The case of [`PAUSED`]: Kubernetes cleans up the history by the sizes that it had before the scaling.
-    pub fn has_lost_history(&self) -> bool {
-        let keeps_none = |one: &Value| one["spec"]["paused"] == true && one["spec"]["revisionHistoryLimit"] == 0;
-        self.objects("Deployment").any(keeps_none) && self.objects("ReplicaSet").next().is_none()
-    }
-
-    /// The case of [`RESUMED`]: Kubernetes' second write of the status conflicts with its first, and no pod causes a third.
-    pub fn has_unreported_rollout(&self) -> bool {
-        let has_reason = |kind, reason: &str| {
-            let mut conditions = self.objects(kind).filter_map(|one| one["status"]["conditions"].as_array()).flatten();
-            conditions.any(|condition| condition["reason"] == reason)
-        };
-        has_reason("Deployment", "DeploymentResumed") && has_reason("ReplicaSet", "FailedCreate")
-    }
-
-    /// The case of [`ADOPTED`]: a DaemonSet that is created again counts its templates from 1.
-    pub fn has_mistaken_pod(&self) -> bool {
-        let newest = self.objects("ControllerRevision").max_by_key(|one| one["revision"].as_i64());
-        self.objects("DaemonSet").zip(newest).any(|(set, newest)| {
-            let [generation, hash] = ["pod-template-generation", "controller-revision-hash"];
-            self.objects("Pod").any(|pod| {
-                meta::label(pod, generation) == meta::annotation(set, "deprecated.daemonset.template.generation")
-                    && meta::label(pod, hash) != meta::label(newest, hash)
-            })
-        })
-    }
-
-    /// The case of [`REGROWN`]: a claim is still to be deleted with a pod that the StatefulSet needs again.
-    pub fn has_condemned_claim(&self) -> bool {
-        let is_of_pod = |claim: &&Value| claim["metadata"]["ownerReferences"][0]["kind"] == "Pod";
-        let claims = self.objects("PersistentVolumeClaim").filter(is_of_pod);
-        claims.filter_map(|claim| ordinal_of(meta::name(claim))).any(|ordinal| self.needs_pod(ordinal))
-    }
-
-    /// The case of [`BATCHES`]: the claim is for a missing pod other than the first one.
-    pub fn is_claim_of_later_pod(&self, name: &str) -> bool {
-        let is_missing = |ordinal| {
-            self.needs_pod(ordinal) && self.objects("Pod").all(|pod| ordinal_of(meta::name(pod)) != Some(ordinal))
-        };
-        self.events.contains("StatefulSet Warning FailedCreate")
-            && self.objects("StatefulSet").any(|set| set["spec"]["podManagementPolicy"] == "Parallel")
-            && ordinal_of(name).is_some_and(|ordinal| is_missing(ordinal) && (0..ordinal).any(is_missing))
-    }
-
-    fn needs_pod(&self, ordinal: i64) -> bool {
-        self.objects("StatefulSet").any(|set| {
-            let [start, count] = [&set["spec"]["ordinals"]["start"], &set["spec"]["replicas"]]
-                .map(|number| number.as_i64().unwrap_or(0));
-            (start..start + count).contains(&ordinal)
-        })
-    }
-
     /// The real objects of a kind.
     pub fn objects<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Value> {
         self.objects.iter().filter(move |((of, _), _)| *of == kind).map(|((_, object), _)| &object.0)
@@ -235,10 +137,6 @@ impl State {
         }
         state
     }
-}
-
-fn ordinal_of(name: &str) -> Option<i64> {
-    name.rsplit_once('-')?.1.parse().ok()
 }
 
 /// The node that a DaemonSet has made this pod for.

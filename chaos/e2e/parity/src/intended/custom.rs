@@ -59,6 +59,17 @@ impl Mismatch<'_> {
             pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
+        let is_respelled = |cause: &Value| {
+            let at = pointer_to(text(&cause["field"]));
+            let has_float =
+                |sent: &Value| sent.is_f64() || sent.as_array().is_some_and(|all| all.iter().any(Value::is_f64));
+            self.before.pointer(&at).is_some_and(|stored| self.ours.pointer(&at) == Some(stored))
+                && self
+                    .step
+                    .body
+                    .pointer(&at)
+                    .is_some_and(|sent| has_float(sent) && self.before.pointer(&at) != Some(sent))
+        };
         let is_inexact = |cause: &Value| {
             let stored = self.ours.pointer(&pointer_to(text(&cause["field"])));
             cause["reason"] == "FieldValueTypeInvalid"
@@ -66,7 +77,9 @@ impl Mismatch<'_> {
                 && self.has_sent("9007199254740992.0")
         };
         self.codes.1 == 422
-            && all_causes(self.theirs, |cause| is_whole_float(cause) || fails_rule(cause) || is_inexact(cause))
+            && all_causes(self.theirs, |cause| {
+                is_whole_float(cause) || fails_rule(cause) || is_respelled(cause) || is_inexact(cause)
+            })
     }
 
     pub(super) fn has_fractional_factor(&self) -> bool {

@@ -135,6 +135,13 @@ impl Mismatch<'_> {
             && self.earlier.iter().any(|step| has(step, "orphan") || has(step, "foreground"))
     }
 
+    pub(super) fn echoes_version_in_dry_run(&self) -> bool {
+        self.codes == (201, 201)
+            && self.step.line.contains("dryRun")
+            && meta::resource_version(self.ours).is_empty()
+            && self.is_only_in(&["/body/metadata/resourceVersion"])
+    }
+
     pub(super) fn owns_empty_lifecycle(&self) -> bool {
         self.differences.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none())
     }
@@ -224,14 +231,20 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn admits_more_of_deletion(&self) -> bool {
-        let is_repeated = meta::deletion_grace_period_s(self.before).is_some_and(|seconds| seconds > 0);
+        let is_terminating = |pod: &Value| meta::deletion_grace_period_s(pod).is_some_and(|seconds| seconds > 0);
         let is_admitted = |one: &Difference| {
             let [ours, theirs] =
                 [&one.ours, &one.theirs].map(|side| side.as_ref().map(Value::to_string).unwrap_or_default());
             OF_ADMISSION.iter().any(|words| ours.contains(words) && !theirs.contains(words))
         };
         match self.step.title.as_str() {
-            "delete" => is_repeated && self.codes.1 == 200 && self.differences.iter().any(is_admitted),
+            "delete" => is_terminating(self.before) && self.codes.1 == 200 && self.differences.iter().any(is_admitted),
+            "delete all" if self.codes.1 == 200 => {
+                let is_deletion = |step: &Step| step.title == "eviction" || step.title.starts_with("delete");
+                self.theirs["items"].as_array().is_some_and(|pods| pods.iter().any(is_terminating))
+                    && self.earlier.iter().any(is_deletion)
+                    && self.differences.iter().any(is_admitted)
+            }
             "delete all" => matches!(self.codes.1, 403 | 422) && self.is_only_in(&["/body/details/name"]),
             _ => false,
         }

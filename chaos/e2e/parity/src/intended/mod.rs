@@ -41,7 +41,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.spoils_metadata_by_status(),
         "A write to `status` cannot set a finalizer or an annotation that an update could not set."),
     (|m| m.has_fractional_key() || m.has_fractional_integer() || m.rewrites_fractional_data(),
-        "`2.0` counts as `2` in a merge key, in a custom object's replicas, CEL rules and integers from 2^53 on, \
+        "`2.0` counts as `2` in a merge key, in a custom object's replicas, ratcheting, CEL rules and integers from 2^53 on, \
          and in immutable raw data."),
     (|m| m.respells_raw_number(), "A patch of another field does not rewrite a stored `2.0` in raw data as `2`."),
     (|m| m.owns_added_hosts(), HOSTS),
@@ -51,6 +51,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.follows_deletion_policy(), "Namespaces and CRDs follow the same propagation policies as other kinds."),
     (|m| m.releases_in_dry_run(),
         "A dry run of a deletion that removes the last finalizer gets the same response as the real one."),
+    (|m| m.echoes_version_in_dry_run(),
+        "A dry run does not return the `selfLink` that was sent, nor a `resourceVersion` for a new object."),
     (|m| m.deletes_definitions(), "Deleting a collection of CRDs works like deleting each of them."),
     (|m| m.has_rule_within_scalar(), "A CEL rule is refused if a schema above it has `x-kubernetes-int-or-string`."),
     (|m| m.shares_only_selectable_fields(),

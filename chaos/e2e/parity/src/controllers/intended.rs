@@ -1,0 +1,393 @@
+//! The intended differences of the controllers, and how to recognize them.
+
+use std::{collections::BTreeSet, sync::LazyLock};
+
+use keelstone_machinery::meta;
+use regex::Regex;
+use serde_json::Value;
+
+use super::{
+    program::{Dependents, Program, Step},
+    state::State,
+};
+use crate::{alike::Difference, plain::pattern_of};
+
+const HASHES: &str = "Template hashes differ, and so do the names of ReplicaSets and ControllerRevisions.";
+const MESSAGES: &str =
+    "The wording of events differs, and that of the conditions `ReplicaFailure` and `DisruptionAllowed`.";
+const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediately.";
+const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
+const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
+const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
+const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
+const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
+const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
+const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
+const RESUMED: &str = "A resumed Deployment is `Progressing` as soon as it creates a ReplicaSet.";
+const LATE: &str =
+    "A deletion in the foreground also deletes the dependents that are added while it waits, or form a cycle.";
+const ADOPTED: &str =
+    "A DaemonSet replaces adopted pods that have another template but the same `pod-template-generation`.";
+const REGROWN: &str =
+    "A StatefulSet with `whenScaled: Delete` keeps a claim if it scales up before that claim is deleted.";
+const REBOUND: &str = "The condition `Unused` of a lost claim is updated as soon as the claim is bound again.";
+const BATCHES: &str = "While the pods of a `Parallel` StatefulSet are refused, fewer of them may get their claims.";
+const RESERVED: &str = "A claim gets the volume that is reserved for it, even if a free one has fewer access modes.";
+const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointSlice of the same family.";
+const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
+
+/// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
+pub const INTENDED: [&str; 19] = [
+    HASHES,
+    MESSAGES,
+    TAINTS,
+    BUDGETS,
+    REVISIONS,
+    LABELS,
+    ORPHANS,
+    SUSPENDED,
+    CLAIMS,
+    PAUSED,
+    RESUMED,
+    LATE,
+    ADOPTED,
+    REGROWN,
+    REBOUND,
+    BATCHES,
+    RESERVED,
+    PLACEHOLDER,
+    FAMILIES,
+];
+
+const LAST_EVENTS: &str = "The last events of a deleted workload race with the garbage collector.";
+/// The places that change when a Job finishes.
+static JOB_END: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(r"^/Job .*/status/(startTime|completionTime|conditions/(Complete|Failed))$|^/events/Job ")
+});
+/// The objects that are removed when a finished Job's time to live expires.
+static EXPIRED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"^/(Job|Pod) [^/]*$"));
+/// The places that change when a budget loses pods.
+static BUDGET: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r"^/PodDisruptionBudget .*/status/|^/events/PodDisruptionBudget "));
+/// The places that change when a StatefulSet adopts a claim.
+static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners|^/events/StatefulSet Normal SuccessfulUpdate$")
+});
+/// The places that change when a DaemonSet replaces a pod.
+static REPLACEMENT: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r"^/Pod |^/(DaemonSet|PodDisruptionBudget) .*/status/|^/events/DaemonSet "));
+/// The places that change when a Deployment loses its last ReplicaSet.
+static LOST_HISTORY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(
+        r"^/(ReplicaSet|Pod) [^/]*$|^/(Deployment|PodDisruptionBudget) .*/status/|^/events/(ReplicaSet|PodDisruptionBudget) ",
+    )
+});
+
+/// The intended difference that explains the differences after a program's last step, given Kubernetes' state.
+pub(super) fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Option<&'static str> {
+    let all = |is_such: fn(&Difference) -> bool| differences.iter().all(is_such);
+    let is_recreated = program.steps.iter().any(|step| matches!(step, Step::Recreate));
+    let is_gone = theirs.objects(meta::kind(&program.workload)).next().is_none();
+    let is_kept = |one: &Difference| one.at.starts_with("/ReplicaSet ") && one.theirs.is_none();
+    let expires = program.workload["spec"]["ttlSecondsAfterFinished"] == 0;
+    let is_of_expiry = |one: &Difference| one.ours.is_none() && EXPIRED.is_match(&one.at) || BUDGET.is_match(&one.at);
+    let is_of_end = |one: &Difference| JOB_END.is_match(&one.at) || expires && is_of_expiry(one);
+    let is_adoption =
+        |one: &Difference| one.theirs.is_none() && !one.at.contains("/owners/") && ADOPTION.is_match(&one.at);
+    let is_updated_count = |one: &Difference| one.at.ends_with("/updatedNumberScheduled");
+    let is_other_volume = |one: &Difference| one.at.ends_with("/spec/volumeName") && one.ours.is_some();
+    let is_early_claim = |one: &Difference| {
+        let claim = one.at.strip_prefix("/PersistentVolumeClaim ").filter(|_| one.ours.is_none());
+        claim.is_some_and(|name| theirs.is_claim_of_later_pod(name))
+    };
+    if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
+        Some(SUSPENDED)
+    } else if is_recreated && theirs.has_waiting_set() && all(is_adoption) {
+        Some(CLAIMS)
+    } else if theirs.has_condemned_claim() && all(|one| ADOPTION.is_match(&one.at)) {
+        Some(REGROWN)
+    } else if differences.iter().all(is_early_claim) {
+        Some(BATCHES)
+    } else if is_recreated
+        && theirs.has_mistaken_pod()
+        && differences.iter().any(is_updated_count)
+        && all(|one| REPLACEMENT.is_match(&one.at))
+    {
+        Some(ADOPTED)
+    } else if theirs.has_lost_history() && differences.iter().any(is_kept) && all(|one| LOST_HISTORY.is_match(&one.at))
+    {
+        Some(PAUSED)
+    } else if theirs.has_unreported_rollout() && all(|one| one.ours == Some("True, under way".into())) {
+        Some(RESUMED)
+    } else if has_missed_dependent(program, theirs) && all(is_further_deleted) {
+        Some(LATE)
+    } else if changes_volume(program)
+        && all(|one| one.at.ends_with("/Unused") && one.ours.is_some() && one.theirs.is_some())
+    {
+        Some(REBOUND)
+    } else if theirs.has_skipped_reservation() && differences.iter().any(is_other_volume) {
+        Some(RESERVED)
+    } else if all(is_spare_slice) {
+        Some(PLACEHOLDER)
+    } else if theirs.has_unmirrored_family() && all(|one| one.at.starts_with("/EndpointSlice ")) {
+        Some(FAMILIES)
+    } else {
+        (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
+    }
+}
+
+fn is_spare_slice(one: &Difference) -> bool {
+    let (Some(Value::Array(ours)), Some(Value::Array(theirs))) = (&one.ours, &one.theirs) else { return false };
+    one.at.starts_with("/EndpointSlice ")
+        && theirs.iter().filter(|slice| slice["spec"]["endpoints"].is_array()).eq(ours)
+}
+
+/// Whether the deletion of a Secret, or of its owner, has progressed further in our cluster.
+fn is_further_deleted(one: &Difference) -> bool {
+    let is_of_deletion = ["deletion", "finalizers", "owners"].iter().any(|word| one.at.contains(word));
+    one.at.starts_with("/Secret ") && (one.ours.is_none() || is_of_deletion)
+}
+
+/// The case of [`REBOUND`]: the last step concerns no pod, so the condition can only have been outdated before it.
+fn changes_volume(program: &Program) -> bool {
+    match program.steps.last() {
+        Some(Step::Change { kind, .. }) => kind == "PersistentVolume",
+        Some(Step::Create(object)) => meta::kind(object) == "PersistentVolume",
+        _ => false,
+    }
+}
+
+/// The cases of [`LATE`].
+fn has_missed_dependent(program: &Program, theirs: &State) -> bool {
+    theirs.objects("Secret").any(|owner| match program.steps.last() {
+        Some(Step::CreateOwned(_) | Step::Own { .. }) => meta::finalizers(owner).contains(&"foregroundDeletion"),
+        Some(Step::Delete(Dependents::Foreground)) => {
+            meta::name(owner) == meta::name(&program.workload) && !meta::owner_references(owner).is_empty()
+        }
+        _ => false,
+    })
+}
+
+impl State {
+    /// The case of [`SUSPENDED`]: kube-apiserver refuses to finish a Job that has no start time.
+    fn has_stuck_job(&self) -> bool {
+        let is_decided =
+            |condition: &Value| condition["type"] == "SuccessCriteriaMet" || condition["type"] == "FailureTarget";
+        let mut unstarted =
+            self.objects("Job").map(|job| &job["status"]).filter(|status| status["startTime"].is_null());
+        unstarted.any(|status| status["conditions"].as_array().is_some_and(|all| all.iter().any(is_decided)))
+    }
+
+    /// The case of [`CLAIMS`]: Kubernetes stops at the first pod that is not available.
+    fn has_waiting_set(&self) -> bool {
+        self.objects("StatefulSet").any(|set| {
+            set["spec"]["podManagementPolicy"] == "OrderedReady"
+                && set["status"]["availableReplicas"].as_i64() < set["spec"]["replicas"].as_i64()
+        })
+    }
+
+    /// The case of [`PAUSED`]: Kubernetes cleans up the history by the sizes that it had before the scaling.
+    fn has_lost_history(&self) -> bool {
+        let keeps_none = |one: &Value| one["spec"]["paused"] == true && one["spec"]["revisionHistoryLimit"] == 0;
+        self.objects("Deployment").any(keeps_none) && self.objects("ReplicaSet").next().is_none()
+    }
+
+    /// The case of [`RESUMED`]: Kubernetes' second write of the status conflicts with its first, and no pod causes a third.
+    fn has_unreported_rollout(&self) -> bool {
+        let has_reason = |kind, reason: &str| {
+            let mut conditions = self.objects(kind).filter_map(|one| one["status"]["conditions"].as_array()).flatten();
+            conditions.any(|condition| condition["reason"] == reason)
+        };
+        has_reason("Deployment", "DeploymentResumed") && has_reason("ReplicaSet", "FailedCreate")
+    }
+
+    /// The case of [`ADOPTED`]: a DaemonSet that is created again counts its templates from 1.
+    fn has_mistaken_pod(&self) -> bool {
+        let newest = self.objects("ControllerRevision").max_by_key(|one| one["revision"].as_i64());
+        self.objects("DaemonSet").zip(newest).any(|(set, newest)| {
+            let [generation, hash] = ["pod-template-generation", "controller-revision-hash"];
+            self.objects("Pod").any(|pod| {
+                meta::label(pod, generation) == meta::annotation(set, "deprecated.daemonset.template.generation")
+                    && meta::label(pod, hash) != meta::label(newest, hash)
+            })
+        })
+    }
+
+    /// The case of [`REGROWN`]: a claim is still to be deleted with a pod that the StatefulSet needs again.
+    fn has_condemned_claim(&self) -> bool {
+        let is_of_pod = |claim: &&Value| claim["metadata"]["ownerReferences"][0]["kind"] == "Pod";
+        let claims = self.objects("PersistentVolumeClaim").filter(is_of_pod);
+        claims.filter_map(|claim| ordinal_of(meta::name(claim))).any(|ordinal| self.needs_pod(ordinal))
+    }
+
+    /// The case of [`BATCHES`]: the claim is for a missing pod other than the first one.
+    fn is_claim_of_later_pod(&self, name: &str) -> bool {
+        let is_missing = |ordinal| {
+            self.needs_pod(ordinal) && self.objects("Pod").all(|pod| ordinal_of(meta::name(pod)) != Some(ordinal))
+        };
+        self.events.contains("StatefulSet Warning FailedCreate")
+            && self.objects("StatefulSet").any(|set| set["spec"]["podManagementPolicy"] == "Parallel")
+            && ordinal_of(name).is_some_and(|ordinal| is_missing(ordinal) && (0..ordinal).any(is_missing))
+    }
+
+    fn needs_pod(&self, ordinal: i64) -> bool {
+        self.objects("StatefulSet").any(|set| {
+            let [start, count] = [&set["spec"]["ordinals"]["start"], &set["spec"]["replicas"]]
+                .map(|number| number.as_i64().unwrap_or(0));
+            (start..start + count).contains(&ordinal)
+        })
+    }
+
+    /// The case of [`FAMILIES`]: Kubernetes confuses the new slice with the one that it reuses, and fails to create it.
+    fn has_unmirrored_family(&self) -> bool {
+        let is_mirror = |slice: &&Value| slice["metadata"]["ownerReferences"][0]["kind"] == "Endpoints";
+        let mirrored: BTreeSet<_> =
+            self.objects("EndpointSlice").filter(is_mirror).map(|slice| slice["addressType"].as_str()).collect();
+        let has_both = |endpoints: &Value| {
+            [r#""ip":"10."#, r#""ip":"fd00:"#].iter().all(|start| endpoints["subsets"].to_string().contains(start))
+        };
+        mirrored.len() == 1 && self.objects("Endpoints").any(has_both)
+    }
+
+    /// The case of [`RESERVED`].
+    fn has_skipped_reservation(&self) -> bool {
+        let modes = |phase: &str| {
+            let is_such = |one: &&Value| one["spec"]["claimRef"]["name"] == "w" && one["status"]["phase"] == phase;
+            self.objects("PersistentVolume")
+                .filter(is_such)
+                .filter_map(|one| one["spec"]["accessModes"].as_array())
+                .map(Vec::len)
+                .max()
+        };
+        modes("Available").zip(modes("Bound")).is_some_and(|(reserved, bound)| reserved > bound)
+    }
+}
+
+fn ordinal_of(name: &str) -> Option<i64> {
+    name.rsplit_once('-')?.1.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::controllers::{generate, state::Names};
+
+    /// Explains values that only we have at `places`, or lack if a place starts with `-`, after a workload was created
+    /// again.
+    fn explained(kind: &'static str, workload: Option<&Value>, places: &[&str]) -> Option<&'static str> {
+        let created = json!({"kind": kind, "spec": workload.map(|workload| &workload["spec"])});
+        let program = Program { workload: created, steps: vec![Step::Recreate], ..generate::program(1) };
+        let theirs = state(workload.map(|object| (kind, object.clone())).as_slice());
+        let difference = |at: &&str| match at.strip_prefix('-') {
+            Some(at) => Difference { at: at.into(), ours: None, theirs: Some(true.into()) },
+            None => Difference { at: (*at).into(), ours: Some(true.into()), theirs: None },
+        };
+        let differences: Vec<_> = places.iter().map(difference).collect();
+        explain(&program, &theirs, &differences)
+    }
+
+    fn state(objects: &[(&'static str, Value)]) -> State {
+        let objects = objects.iter().map(|(kind, object)| (*kind, Arc::new(object.clone().into()))).collect();
+        State::new(&mut Names::new("seed-1-0"), objects, None)
+    }
+
+    #[test]
+    fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
+        let is_condemned = |replicas: u32| {
+            let claim = json!({"metadata": {"name": "data-w-1", "ownerReferences": [{"kind": "Pod"}]}});
+            state(&[("StatefulSet", json!({"spec": {"replicas": replicas}})), ("PersistentVolumeClaim", claim)])
+                .has_condemned_claim()
+        };
+        assert!(is_condemned(2) && !is_condemned(1));
+        let labeled = |generation, hash| json!({"metadata": {"labels": {"pod-template-generation": generation, "controller-revision-hash": hash}}});
+        let is_mistaken = |pod| {
+            let set = json!({"metadata": {"annotations": {"deprecated.daemonset.template.generation": "2"}}});
+            state(&[("DaemonSet", set), ("ControllerRevision", labeled("2", "new")), ("Pod", pod)]).has_mistaken_pod()
+        };
+        assert_eq!(
+            [labeled("2", "old"), labeled("1", "old"), labeled("2", "new")].map(is_mistaken),
+            [true, false, false]
+        );
+    }
+
+    #[test]
+    fn a_resumed_deployment_is_excused_only_if_it_can_create_no_pod() {
+        let with_reason = |reason| json!({"status": {"conditions": [{"reason": reason}]}});
+        let explained = |reason, ours: &str| {
+            let theirs =
+                state(&[("Deployment", with_reason("DeploymentResumed")), ("ReplicaSet", with_reason(reason))]);
+            explain(
+                &generate::program(1),
+                &theirs,
+                &[Difference { at: "/Deployment w".into(), ours: Some(ours.into()), theirs: None }],
+            )
+        };
+        assert_eq!(explained("FailedCreate", "True, under way"), Some(RESUMED));
+        assert_eq!([explained("FailedCreate", "False"), explained("", "True, under way")], [None; 2]);
+    }
+
+    #[test]
+    fn only_a_dependent_that_is_added_to_a_waiting_owner_may_be_deleted_earlier() {
+        let explained = |step, finalizer, ours| {
+            let theirs = state(&[("Secret", json!({"metadata": {"name": "w", "finalizers": [finalizer]}}))]);
+            let program = Program { steps: vec![step], ..generate::program(1) };
+            explain(&program, &theirs, &[Difference { at: "/Secret a".into(), ours, theirs: Some(true.into()) }])
+        };
+        let added = || Step::CreateOwned(Value::Null);
+        assert_eq!(explained(added(), "foregroundDeletion", None), Some(LATE));
+        assert_eq!(explained(added(), "foregroundDeletion", Some(false.into())), None);
+        assert_eq!(
+            [explained(added(), "orphan", None), explained(Step::Recreate, "foregroundDeletion", None)],
+            [None; 2]
+        );
+    }
+
+    #[test]
+    fn an_intended_difference_needs_its_state_and_hides_no_other() {
+        let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
+        let expiring = json!({"spec": {"ttlSecondsAfterFinished": 0}, "status": stuck["status"]});
+        assert_eq!(explained("Job", Some(&stuck), &["-/Job w"]), None);
+        assert_eq!(explained("Job", Some(&expiring), &["/Job w"]), None);
+        let waiting = json!({"spec": {"podManagementPolicy": "OrderedReady", "replicas": 1}});
+        let paused = json!({"spec": {"paused": true, "revisionHistoryLimit": 0}});
+        for (kind, workload, place, sentence) in [
+            ("Job", Some(&stuck), "/Job w/0/status/conditions/Failed", SUSPENDED),
+            ("Job", Some(&expiring), "-/Job w", SUSPENDED),
+            ("StatefulSet", Some(&waiting), "/PersistentVolumeClaim data-w-0/0/metadata/owners", CLAIMS),
+            ("Deployment", Some(&paused), "/ReplicaSet w-hash1", PAUSED),
+            ("Job", None, "/events/Job Normal SuccessfulCreate", LAST_EVENTS),
+        ] {
+            assert_eq!(explained(kind, workload, &[place]), Some(sentence));
+            assert_eq!(
+                explained(kind, workload, &[place, &format!("/{kind} w/0/metadata/labels")]),
+                None,
+                "{sentence}"
+            );
+            assert_eq!(explained(kind, Some(&json!({})), &[place]), None, "{sentence}");
+        }
+    }
+
+    #[test]
+    fn the_first_refused_pod_must_get_its_claim() {
+        let set = json!({"spec": {"podManagementPolicy": "Parallel", "replicas": 3}});
+        let mut theirs = state(&[("StatefulSet", set), ("Pod", json!({"metadata": {"name": "w-0"}}))]);
+        assert!(!theirs.is_claim_of_later_pod("data-w-2"));
+        theirs.events.insert("StatefulSet Warning FailedCreate".into());
+        let excused = [0, 1, 2, 3].map(|ordinal| theirs.is_claim_of_later_pod(&format!("data-w-{ordinal}")));
+        assert_eq!(excused, [false, false, true, false]);
+    }
+
+    #[test]
+    fn only_kubernetes_may_have_another_slice_and_only_an_empty_one() {
+        let (full, empty) = (json!({"spec": {"endpoints": [{}]}}), json!({}));
+        let is_spare = |ours, theirs| {
+            is_spare_slice(&Difference { at: "/EndpointSlice w-*".into(), ours: Some(ours), theirs: Some(theirs) })
+        };
+        assert!(is_spare(json!([full]), json!([full, empty])));
+        assert!(!is_spare(json!([full]), json!([full, full])) && !is_spare(json!([full, empty]), json!([full])));
+    }
+}
