@@ -4,8 +4,9 @@ use serde_json::{json, Value};
 
 use super::{explain, explain_panic, Mismatch};
 use crate::{
-    alike::Difference,
+    alike,
     program::{Step, TWICE},
+    script::Answer,
 };
 
 /// Whether two responses to a request differ in an intended way. An object counts as a 200.
@@ -14,17 +15,30 @@ fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool 
 }
 
 fn is_intended_after(earlier: &[Step], title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
-    let code = |answer: &Value| answer["code"].as_u64().map_or(200, |code| u16::try_from(code).unwrap());
+    is_intended_from(&Value::Null, earlier, &step(title, body), ours, theirs)
+}
+
+fn step(title: &str, body: &Value) -> Step {
+    Step { title: title.into(), body: body.clone(), ..Step::default() }
+}
+
+fn is_intended_from(before: &Value, earlier: &[Step], step: &Step, ours: &Value, theirs: &Value) -> bool {
+    let success = if step.line.starts_with("POST ") { 201 } else { 200 };
+    let code = |answer: &Value| answer["code"].as_u64().map_or(success, |code| u16::try_from(code).unwrap());
+    let answer = |body: &Value| Answer { code: code(body), headers: Vec::new(), body: vec![body.clone()] };
+    let differences = alike::differences(&answer(ours), &answer(theirs));
+    assert!(!differences.is_empty(), "{ours} is like {theirs}");
+    let mut bodies = earlier.iter().map(|step| &step.body);
     let mismatch = Mismatch {
-        step: &Step { title: title.into(), body: body.clone(), ..Step::default() },
+        step,
         earlier,
         codes: (code(ours), code(theirs)),
         ours,
         theirs,
-        before: &Value::Null,
-        definition: &Value::Null,
+        before,
+        definition: bodies.find(|body| body["kind"] == "CustomResourceDefinition").unwrap_or(&Value::Null),
         has_mutators: earlier.iter().any(|step| step.body["kind"] == "MutatingWebhookConfiguration"),
-        differences: &[Difference { at: "/body".into(), ours: Some(ours.clone()), theirs: Some(theirs.clone()) }],
+        differences: &differences,
     };
     explain(&mismatch).is_some()
 }
@@ -135,4 +149,74 @@ fn an_unknown_field_is_excused_only_if_the_patch_orders_it() {
     let theirs = json!({"code": 500, "message": r#"unable to find api field in struct S for the json field "a""#});
     let is_excused = |key: &str| is_intended("strategic patch", &json!({key: []}), &json!({}), &theirs);
     assert_eq!(["$setElementOrder/a", "$setElementOrder/b", "a"].map(is_excused), [true, false, false]);
+}
+
+fn thing(metadata: &Value, spec: &Value) -> Value {
+    json!({"apiVersion": "g.example.com/v1", "kind": "Thing", "metadata": metadata, "spec": spec})
+}
+
+#[test]
+fn an_old_time_is_excused_only_if_the_apply_changes_nothing() {
+    let dated = |time: &str, size: u32| {
+        let entry = json!({"manager": "m", "operation": "Apply", "time": time, "fieldsV1": {"f:spec": {}}});
+        thing(&json!({"uid": "u", "managedFields": [entry]}), &json!({"size": size}))
+    };
+    let is_excused = |title, size| {
+        let old = "2001-01-01T00:00:00Z";
+        is_intended_from(&dated(old, 1), &[], &step(title, &Value::Null), &dated(old, size), &dated("<time>", size))
+    };
+    assert!(is_excused("apply", 1) && !is_excused("apply", 2) && !is_excused("update", 1));
+}
+
+#[test]
+fn a_new_object_may_lack_its_version_only_in_a_dry_run() {
+    let [ours, theirs] = [json!({"name": "a"}), json!({"name": "a", "resourceVersion": "1"})];
+    let [ours, theirs] = [ours, theirs].map(|metadata| thing(&metadata, &json!({})));
+    let is_excused = |url| is_intended_from(&Value::Null, &[], &Step::new("create", "POST", url), &ours, &theirs);
+    assert!(is_excused("/things?dryRun=All") && !is_excused("/things"));
+}
+
+#[test]
+fn a_whole_float_is_excused_only_if_it_equals_the_stored_number() {
+    let sized = |size: Value| thing(&json!({"uid": "u"}), &json!({"size": size}));
+    let is_excused = |sent: Value, stored: u32| {
+        let (update, theirs) = (step("update", &sized(sent)), invalid("spec.size", "should be less than 2"));
+        is_intended_from(&sized(stored.into()), &[], &update, &sized(2.into()), &theirs)
+    };
+    assert!(is_excused(2.0.into(), 2) && !is_excused(2.0.into(), 3) && !is_excused(2.into(), 2));
+}
+
+#[test]
+fn an_applied_field_may_be_missing_only_from_an_object_that_is_gone() {
+    let is_excused = |finalizers: &[&str], applied: &Value| {
+        let entry = json!({"manager": "m", "operation": "Apply", "fieldsV1": {"f:spec": {}}});
+        let metadata =
+            json!({"uid": "u", "deletionTimestamp": "<time>", "finalizers": finalizers, "managedFields": [entry]});
+        let [ours, theirs] = [json!({"a": 1}), json!({"a": 1, "b": 1})].map(|spec| thing(&metadata, &spec));
+        is_intended("apply", &json!({"spec": applied}), &ours, &theirs)
+    };
+    assert!(is_excused(&[], &json!({"b": 1})));
+    assert!(!is_excused(&["a/b"], &json!({"b": 1})) && !is_excused(&[], &json!({"a": 1})));
+}
+
+#[test]
+fn embedded_metadata_may_be_missing_only_if_it_was_applied_empty() {
+    let is_excused = |title, labels: Value| {
+        let embedding = |metadata| thing(&json!({"uid": "u"}), &json!({"inner": {"metadata": metadata}}));
+        let [ours, theirs] = [json!({"name": "a"}), json!({"name": "a", "labels": labels})].map(embedding);
+        let earlier = [step(title, &theirs), step("change", &json!({"kind": "CustomResourceDefinition"}))];
+        is_intended_after(&earlier, "get", &Value::Null, &ours, &theirs)
+    };
+    assert!(is_excused("apply", json!({})));
+    assert!(!is_excused("apply", json!({"a": "b"})) && !is_excused("update", json!({})));
+}
+
+#[test]
+fn a_webhook_may_refuse_the_deletion_of_a_collection_only_if_it_is_repeated() {
+    let ours = json!({"code": 403, "message": "admission webhook denied"});
+    let is_excused = |earlier, seconds: Option<u32>| {
+        let theirs = json!({"items": [{"metadata": {"deletionGracePeriodSeconds": seconds}}]});
+        is_intended_after(&[step(earlier, &Value::Null)], "delete all", &Value::Null, &ours, &theirs)
+    };
+    assert!(is_excused("eviction", Some(30)) && !is_excused("eviction", None) && !is_excused("get", Some(30)));
 }

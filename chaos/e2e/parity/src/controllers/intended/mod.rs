@@ -1,5 +1,8 @@
 //! The intended differences of the controllers, and how to recognize them.
 
+#[cfg(test)]
+mod tests;
+
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use keelstone_machinery::meta;
@@ -265,129 +268,4 @@ impl State {
 
 fn ordinal_of(name: &str) -> Option<i64> {
     name.rsplit_once('-')?.1.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use serde_json::json;
-
-    use super::*;
-    use crate::controllers::{generate, state::Names};
-
-    /// Explains values that only we have at `places`, or lack if a place starts with `-`, after a workload was created
-    /// again.
-    fn explained(kind: &'static str, workload: Option<&Value>, places: &[&str]) -> Option<&'static str> {
-        let created = json!({"kind": kind, "spec": workload.map(|workload| &workload["spec"])});
-        let program = Program { workload: created, steps: vec![Step::Recreate], ..generate::program(1) };
-        let theirs = state(workload.map(|object| (kind, object.clone())).as_slice());
-        let difference = |at: &&str| match at.strip_prefix('-') {
-            Some(at) => Difference { at: at.into(), ours: None, theirs: Some(true.into()) },
-            None => Difference { at: (*at).into(), ours: Some(true.into()), theirs: None },
-        };
-        let differences: Vec<_> = places.iter().map(difference).collect();
-        explain(&program, &theirs, &differences)
-    }
-
-    fn state(objects: &[(&'static str, Value)]) -> State {
-        let objects = objects.iter().map(|(kind, object)| (*kind, Arc::new(object.clone().into()))).collect();
-        State::new(&mut Names::new("seed-1-0"), objects, None)
-    }
-
-    #[test]
-    fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
-        let is_condemned = |replicas: u32| {
-            let claim = json!({"metadata": {"name": "data-w-1", "ownerReferences": [{"kind": "Pod"}]}});
-            state(&[("StatefulSet", json!({"spec": {"replicas": replicas}})), ("PersistentVolumeClaim", claim)])
-                .has_condemned_claim()
-        };
-        assert!(is_condemned(2) && !is_condemned(1));
-        let labeled = |generation, hash| json!({"metadata": {"labels": {"pod-template-generation": generation, "controller-revision-hash": hash}}});
-        let is_mistaken = |pod| {
-            let set = json!({"metadata": {"annotations": {"deprecated.daemonset.template.generation": "2"}}});
-            state(&[("DaemonSet", set), ("ControllerRevision", labeled("2", "new")), ("Pod", pod)]).has_mistaken_pod()
-        };
-        assert_eq!(
-            [labeled("2", "old"), labeled("1", "old"), labeled("2", "new")].map(is_mistaken),
-            [true, false, false]
-        );
-    }
-
-    #[test]
-    fn a_resumed_deployment_is_excused_only_if_it_can_create_no_pod() {
-        let with_reason = |reason| json!({"status": {"conditions": [{"reason": reason}]}});
-        let explained = |reason, ours: &str| {
-            let theirs =
-                state(&[("Deployment", with_reason("DeploymentResumed")), ("ReplicaSet", with_reason(reason))]);
-            explain(
-                &generate::program(1),
-                &theirs,
-                &[Difference { at: "/Deployment w".into(), ours: Some(ours.into()), theirs: None }],
-            )
-        };
-        assert_eq!(explained("FailedCreate", "True, under way"), Some(RESUMED));
-        assert_eq!([explained("FailedCreate", "False"), explained("", "True, under way")], [None; 2]);
-    }
-
-    #[test]
-    fn only_a_dependent_that_is_added_to_a_waiting_owner_may_be_deleted_earlier() {
-        let explained = |step, finalizer, ours| {
-            let theirs = state(&[("Secret", json!({"metadata": {"name": "w", "finalizers": [finalizer]}}))]);
-            let program = Program { steps: vec![step], ..generate::program(1) };
-            explain(&program, &theirs, &[Difference { at: "/Secret a".into(), ours, theirs: Some(true.into()) }])
-        };
-        let added = || Step::CreateOwned(Value::Null);
-        assert_eq!(explained(added(), "foregroundDeletion", None), Some(LATE));
-        assert_eq!(explained(added(), "foregroundDeletion", Some(false.into())), None);
-        assert_eq!(
-            [explained(added(), "orphan", None), explained(Step::Recreate, "foregroundDeletion", None)],
-            [None; 2]
-        );
-    }
-
-    #[test]
-    fn an_intended_difference_needs_its_state_and_hides_no_other() {
-        let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
-        let expiring = json!({"spec": {"ttlSecondsAfterFinished": 0}, "status": stuck["status"]});
-        assert_eq!(explained("Job", Some(&stuck), &["-/Job w"]), None);
-        assert_eq!(explained("Job", Some(&expiring), &["/Job w"]), None);
-        let waiting = json!({"spec": {"podManagementPolicy": "OrderedReady", "replicas": 1}});
-        let paused = json!({"spec": {"paused": true, "revisionHistoryLimit": 0}});
-        for (kind, workload, place, sentence) in [
-            ("Job", Some(&stuck), "/Job w/0/status/conditions/Failed", SUSPENDED),
-            ("Job", Some(&expiring), "-/Job w", SUSPENDED),
-            ("StatefulSet", Some(&waiting), "/PersistentVolumeClaim data-w-0/0/metadata/owners", CLAIMS),
-            ("Deployment", Some(&paused), "/ReplicaSet w-hash1", PAUSED),
-            ("Job", None, "/events/Job Normal SuccessfulCreate", LAST_EVENTS),
-        ] {
-            assert_eq!(explained(kind, workload, &[place]), Some(sentence));
-            assert_eq!(
-                explained(kind, workload, &[place, &format!("/{kind} w/0/metadata/labels")]),
-                None,
-                "{sentence}"
-            );
-            assert_eq!(explained(kind, Some(&json!({})), &[place]), None, "{sentence}");
-        }
-    }
-
-    #[test]
-    fn the_first_refused_pod_must_get_its_claim() {
-        let set = json!({"spec": {"podManagementPolicy": "Parallel", "replicas": 3}});
-        let mut theirs = state(&[("StatefulSet", set), ("Pod", json!({"metadata": {"name": "w-0"}}))]);
-        assert!(!theirs.is_claim_of_later_pod("data-w-2"));
-        theirs.events.insert("StatefulSet Warning FailedCreate".into());
-        let excused = [0, 1, 2, 3].map(|ordinal| theirs.is_claim_of_later_pod(&format!("data-w-{ordinal}")));
-        assert_eq!(excused, [false, false, true, false]);
-    }
-
-    #[test]
-    fn only_kubernetes_may_have_another_slice_and_only_an_empty_one() {
-        let (full, empty) = (json!({"spec": {"endpoints": [{}]}}), json!({}));
-        let is_spare = |ours, theirs| {
-            is_spare_slice(&Difference { at: "/EndpointSlice w-*".into(), ours: Some(ours), theirs: Some(theirs) })
-        };
-        assert!(is_spare(json!([full]), json!([full, empty])));
-        assert!(!is_spare(json!([full]), json!([full, full])) && !is_spare(json!([full, empty]), json!([full])));
-    }
 }
