@@ -53,6 +53,7 @@ impl ResourceStore {
         let key = self.key(namespace, name)?;
         let dry_run = request.dry_run || options.dry_run;
         let mut step = Step { store: self, name, options, hook, last: None };
+        hook.begin_deletion();
         fault::pause(Point::RegistryDelete).await;
         let outcome = self.storage.update(&key, &Preconditions::default(), &mut step, dry_run).await?;
         let (object, gone) = match outcome {
@@ -128,6 +129,7 @@ struct Step<'a> {
 #[async_trait]
 impl Update for Step<'_> {
     async fn update(&mut self, current: Option<&StoredObject>) -> ApiResult<Verdict> {
+        self.hook.begin_attempt();
         let Some(current) = current else {
             return Err(ApiStatus::not_found(&self.store.group_resource, self.name));
         };

@@ -21,7 +21,10 @@ pub trait WriteHook: Send + Sync {
         Ok(())
     }
 
-    /// Called before each attempt at an update. The attempts before it were based on an outdated object.
+    /// Called before the first attempt at deleting an object. One request may delete many objects.
+    fn begin_deletion(&self) {}
+
+    /// Called before each attempt at an update or a deletion. The attempts before it were based on an outdated object.
     fn begin_attempt(&self) {}
 
     /// Called when a patch or an applied configuration has been merged without a conflict.

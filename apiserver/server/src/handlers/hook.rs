@@ -1,6 +1,10 @@
 use std::{
     borrow::Cow,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        self,
+        atomic::{AtomicBool, Ordering},
+        PoisonError,
+    },
 };
 
 use async_trait::async_trait;
@@ -30,6 +34,8 @@ pub(super) struct Hook<'a> {
     services: Option<ServiceAllocation>,
     charged: Mutex<Charged>,
     has_merged: AtomicBool,
+    /// The request's notes from before the first attempt, which a later attempt does not replace.
+    earlier_notes: sync::Mutex<Notes>,
 }
 
 impl<'a> Hook<'a> {
@@ -57,8 +63,8 @@ impl<'a> Hook<'a> {
             ServiceAllocation::new(pools, storage, dry_run, call.context.now_unix_s)
         };
         let services = is_service.then(allocation);
-        let (charged, has_merged) = Default::default();
-        Self { call, request, delete_options: Value::Null, dry_run, services, charged, has_merged }
+        let (charged, has_merged, earlier_notes) = Default::default();
+        Self { call, request, delete_options: Value::Null, dry_run, services, charged, has_merged, earlier_notes }
     }
 
     /// Whether the last attempt has merged its patch, even if it failed afterwards.
@@ -204,8 +210,12 @@ impl WriteHook for Hook<'_> {
         self.call.state.authorizer.authorize_fresh(&attributes).await.check(&attributes)
     }
 
+    fn begin_deletion(&self) {
+        *self.earlier_notes.lock().unwrap_or_else(PoisonError::into_inner) = self.call.notes().clone();
+    }
+
     fn begin_attempt(&self) {
-        *self.call.notes() = Notes::default();
+        *self.call.notes() = self.earlier_notes.lock().unwrap_or_else(PoisonError::into_inner).clone();
         self.has_merged.store(false, Ordering::Relaxed);
     }
 

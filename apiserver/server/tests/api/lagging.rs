@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use http::Request;
 use keelstone_env::Env;
-use keelstone_parity::{alike, generate, server::Session};
+use keelstone_parity::{alike, generate, program::Program, server::Session, webhook::Webhook};
 use keelstone_storage::testing::MemoryKv;
 use serde_json::{json, Value};
 
-use crate::support::{admin, slow::SlowKv, start_on, user, TestServer};
+use crate::support::{admin, net::MemoryNet, slow::SlowKv, start_on, user, TestServer};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
 
@@ -25,20 +25,32 @@ async fn set(server: &TestServer, url: &str, path: &str, value: Value) {
     assert_eq!(code, 200, "{answer}");
 }
 
-/// `LAGGING_PROGRAMS=2000` runs more of them.
 #[tokio::test(start_paused = true)]
-async fn generated_programs_get_the_same_answers_with_and_without_lag() {
-    let (quick, lagging) = (TestServer::start().await, TestServer::start_lagging().await);
-    let mut found = Vec::new();
-    for number in 0..std::env::var("LAGGING_PROGRAMS").map_or(30, |count| count.parse().unwrap()) {
-        // Every second program is a focused one.
-        let seed = number + number % 2 * 1_000_000_000_000;
-        let script = generate::program(seed).script(&format!("seed-{seed}"));
-        // A conversion webhook needs a real socket, and so real time.
-        if script.to_string().contains(r#""strategy":"Webhook""#) {
-            continue;
-        }
-        let [mut quick, mut lagging] = [&quick, &lagging].map(|server| Session::new(server, &script));
+async fn generated_writes_get_the_same_answers_with_and_without_lag() {
+    // Every second program is a focused one.
+    compare(|seed| generate::program(seed + seed % 2 * 1_000_000_000_000)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn generated_webhooks_and_policies_decide_the_same_with_and_without_lag() {
+    compare(generate::admission::program).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn generated_options_and_users_get_the_same_answers_with_and_without_lag() {
+    compare(generate::requests::program).await;
+}
+
+/// `LAGGING_PROGRAMS=2000` runs more programs.
+async fn compare(program: fn(u64) -> Program) {
+    let (env, kv) = (MemoryNet::env().0, MemoryKv::new());
+    let webhook = Webhook::start(&env).await.unwrap();
+    let quick = TestServer { running: start_on(env.clone(), kv.clone(), |_| {}).await, kv };
+    let (lagging, mut found) = (TestServer::start_lagging_in(env).await, Vec::new());
+    for seed in 0..std::env::var("LAGGING_PROGRAMS").map_or(16, |count| count.parse().unwrap()) {
+        let script = program(seed).script(&format!("seed-{seed}"));
+        let [mut quick, mut lagging] =
+            [&quick, &lagging].map(|server| Session::new(server, &script).with_webhook(&webhook));
         for (index, case) in script.cases.iter().enumerate() {
             let (late, expected) = tokio::try_join!(lagging.ask(case), quick.ask(case)).unwrap();
             // A validation error may quote a randomly allocated address.

@@ -68,9 +68,13 @@ impl TestServer {
 
     /// A server whose caches follow the store by several requests, as those of a busy master do.
     pub async fn start_lagging() -> Self {
+        Self::start_lagging_in(Env::os()).await
+    }
+
+    pub async fn start_lagging_in(env: Env) -> Self {
         let kv = MemoryKv::new();
         let slow = slow::SlowKv::new(kv.clone(), "/none", Duration::ZERO);
-        let running = start_on(Env::os(), slow.clone(), |_| {}).await;
+        let running = start_on(env, slow.clone(), |_| {}).await;
         slow.delay_watches(25 * READY_POLL);
         Self { running, kv }
     }
