@@ -24,7 +24,7 @@ pub async fn bind_claims(
         say(client, choice, node).await.map_err(|error| format!("a volume cannot be chosen: {error}"))?;
     }
     let is_ready = |choice: &Choice| {
-        let (Choice::Keep(claim, _) | Choice::Make(claim)) = choice;
+        let (Choice::Keep(claim, _) | Choice::Make(claim, _)) = choice;
         claims.get(&claim.key()).is_some_and(|now| is_bound(&now))
     };
     let mut waited_ms = 0;
@@ -51,8 +51,8 @@ async fn say(client: &Client, choice: &Choice, node: &str) -> ClientResult<()> {
             let change = Patch::Merge(json!({"metadata": metadata, "spec": {"claimRef": reference(claim)}}));
             client.resource::<PersistentVolume>().patch(volume.name(), &change, &options).await.map(drop)
         }
-        Choice::Make(claim) if claim.annotation(SELECTED_NODE) == Some(node) => Ok(()),
-        Choice::Make(claim) => {
+        Choice::Make(claim, _) if claim.annotation(SELECTED_NODE) == Some(node) => Ok(()),
+        Choice::Make(claim, _) => {
             let metadata = json!({"resourceVersion": claim.resource_version(), "annotations": {SELECTED_NODE: node}});
             let change = Patch::Merge(json!({"metadata": metadata}));
             let claims = client.namespaced::<PersistentVolumeClaim>(claim.namespace());

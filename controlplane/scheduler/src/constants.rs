@@ -11,6 +11,9 @@ pub const SCORE_MAX: i64 = 100;
 /// The back-off of an unschedulable pod: the first, which doubles with each retry, and the longest.
 pub const BACKOFF_MS_MIN: u64 = 1_000;
 pub const BACKOFF_MS_MAX: u64 = 10_000;
+/// After a change in the cluster, an idle scheduler ends back-offs early until this many attempts have failed. The
+/// remaining pods wait for the end of their back-off.
+pub(crate) const EARLY_FAILURES_MAX: usize = 16;
 /// An unschedulable pod is retried after this long even if nothing seems to have changed.
 pub const UNSCHEDULABLE_S_MAX: u64 = 300;
 /// Bindings in flight at a time.

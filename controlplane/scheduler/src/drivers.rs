@@ -29,9 +29,10 @@ impl Drivers {
     }
 }
 
-/// There is room for a volume of this size that the node can reach.
-pub fn has_room(rooms: &Rooms, wanted: Option<Quantity>, node: &NodeInfo) -> bool {
-    let fits = |room: &Arc<CSIStorageCapacity>| {
+/// The free bytes of the largest room that the node can reach and that takes a volume of this size; `None` if there is no
+/// such room. A room that reports only its largest volume counts as having no free bytes.
+pub fn free_bytes(rooms: &Rooms, wanted: &Quantity, node: &NodeInfo) -> Option<i64> {
+    let fits = |room: &&Arc<CSIStorageCapacity>| {
         let largest = room.maximum_volume_size.as_ref().or(room.capacity.as_ref());
         let largest = largest.and_then(|largest| Quantity::parse(&largest.0).ok());
         // Without a topology no node reaches it.
@@ -39,9 +40,10 @@ pub fn has_room(rooms: &Rooms, wanted: Option<Quantity>, node: &NodeInfo) -> boo
             .node_topology
             .as_ref()
             .is_some_and(|topology| label_selector(Some(topology)).matches_by(|key| node.label(key)));
-        reaches && largest.is_some_and(|largest| wanted.as_ref().is_none_or(|wanted| *wanted <= largest))
+        reaches && largest.is_some_and(|largest| *wanted <= largest)
     };
-    wanted.is_none() || rooms.iter().any(fits)
+    let free = |room: &Arc<CSIStorageCapacity>| Some(Quantity::parse(&room.capacity.as_ref()?.0).ok()?.units());
+    rooms.iter().filter(fits).map(|room| free(room).unwrap_or(0)).max()
 }
 
 pub enum DriverChange {

@@ -10,7 +10,7 @@ use keelstone_runtime::devices::names_of;
 use tokio::time::Instant;
 
 use crate::{
-    constants::{BACKOFF_MS_MAX, BACKOFF_MS_MIN, UNSCHEDULABLE_S_MAX},
+    constants::{BACKOFF_MS_MAX, BACKOFF_MS_MIN, EARLY_FAILURES_MAX, UNSCHEDULABLE_S_MAX},
     pod_info::PodInfo,
 };
 
@@ -49,6 +49,10 @@ pub struct Queue {
     unschedulable: BTreeSet<String>,
     /// The unschedulable pods that have affinity or spread constraints, and so depend on where other pods run.
     sociable: BTreeSet<String>,
+    /// The pods in back-off that a change may have helped. The others are there because a request has failed.
+    released: BTreeSet<(Rank, String)>,
+    /// The attempts that have found no node since the last change.
+    failures: usize,
     arrivals: u64,
     /// The number of changes in the cluster that may have made room for pods.
     changes: u64,
@@ -96,7 +100,10 @@ impl Queue {
     fn unlink(&mut self, key: &str, rank: Rank, stage: Stage) {
         match stage {
             Stage::Active => drop(self.active.remove(&(rank, key.to_owned()))),
-            Stage::Backoff(at) => drop(self.timed.remove(&(at, key.to_owned()))),
+            Stage::Backoff(at) => {
+                self.timed.remove(&(at, key.to_owned()));
+                self.released.remove(&(rank, key.to_owned()));
+            }
             Stage::Unschedulable(at) => {
                 self.timed.remove(&(at, key.to_owned()));
                 self.unschedulable.remove(key);
@@ -127,9 +134,26 @@ impl Queue {
     }
 
     /// Makes a pod active, or lets the pod wait for the rest of its back-off.
-    fn release(&mut self, key: &str, now: Instant) {
+    fn back_off(&mut self, key: &str, now: Instant) {
         if let Some(not_before) = self.entries.get(key).map(|entry| entry.not_before) {
             self.put(key, if not_before > now { Stage::Backoff(not_before) } else { Stage::Active });
+        }
+    }
+
+    /// [`Queue::back_off`] for a pod that a change may have helped.
+    fn release(&mut self, key: &str, now: Instant) {
+        self.back_off(key, now);
+        self.failures = 0;
+        if let Some(entry) = self.entries.get(key).filter(|entry| entry.stage != Stage::Active) {
+            self.released.insert((entry.rank, key.to_owned()));
+        }
+    }
+
+    /// If no pod is active, ends the back-off of the first pod that a change may have helped.
+    pub fn end_a_backoff(&mut self) {
+        let is_worthwhile = self.active.is_empty() && self.failures < EARLY_FAILURES_MAX;
+        if let Some((_, key)) = self.released.first().filter(|_| is_worthwhile).cloned() {
+            self.put(&key, Stage::Active);
         }
     }
 
@@ -168,6 +192,7 @@ impl Queue {
             Some(Stage::Taken(_)) => self.release(key, now),
             _ => {}
         }
+        self.failures += 1;
     }
 
     /// Retries an unschedulable pod that has lost its nominated node to another pod.
@@ -180,13 +205,14 @@ impl Queue {
     /// Retries a pod after its back-off, because its binding or preemption failed.
     pub fn retry(&mut self, key: &str, now: Instant) {
         if matches!(self.entries.get(key).map(|entry| entry.stage), Some(Stage::Taken(_))) {
-            self.release(key, now);
+            self.back_off(key, now);
         }
     }
 
     /// Releases all unschedulable pods, because a change in the cluster may have made room.
     pub fn cluster_changed(&mut self, now: Instant) {
         self.changes += 1;
+        self.failures = 0;
         while let Some(key) = self.unschedulable.pop_first() {
             self.release(&key, now);
         }
@@ -270,6 +296,29 @@ mod tests {
         assert_eq!(popped(&mut queue, now + SECOND * 303).as_deref(), Some("a"));
         assert_eq!(backoff(1), SECOND);
         assert_eq!(backoff(u32::MAX), 10 * SECOND);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_change_allows_a_limited_number_of_early_failures_and_none_after_an_error() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        queue.add(pod("refused", 1), now);
+        popped(&mut queue, now);
+        queue.retry("n/refused", now);
+        let names: Vec<_> = (0..=EARLY_FAILURES_MAX).map(|number| number.to_string()).collect();
+        names.iter().for_each(|name| queue.add(pod(name, 0), now));
+        let fail_all = |queue: &mut Queue| {
+            let fail = || {
+                queue.end_a_backoff();
+                popped(queue, now).inspect(|name| queue.failed(&format!("n/{name}"), now))
+            };
+            std::iter::from_fn(fail).collect::<Vec<_>>()
+        };
+        assert_eq!(fail_all(&mut queue), names);
+        for _ in 0..2 {
+            queue.cluster_changed(now);
+            assert_eq!(fail_all(&mut queue), names[..EARLY_FAILURES_MAX]);
+        }
+        assert_eq!(queue.pending(), (0, 2, EARLY_FAILURES_MAX));
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use keelstone_runtime::{
 };
 
 use crate::{
-    drivers::{has_room, Rooms},
+    drivers::{free_bytes, Rooms},
     node_info::NodeInfo,
     selectors::labels_of,
     snapshot::Snapshot,
@@ -76,8 +76,8 @@ impl<T: Object> Objects<T> {
 pub enum Choice {
     /// This free volume is kept for the claim.
     Keep(Arc<PersistentVolumeClaim>, Arc<PersistentVolume>),
-    /// A volume is made for the node.
-    Make(Arc<PersistentVolumeClaim>),
+    /// A volume is made for the node, which has this many free bytes for it if the driver reports them.
+    Make(Arc<PersistentVolumeClaim>, Option<i64>),
 }
 
 impl Storage {
@@ -95,7 +95,7 @@ type Open = (Arc<PersistentVolumeClaim>, Option<Arc<StorageClass>>, Option<Rooms
 
 /// Claims that wait for their pod, with all that they may get.
 pub struct Waiting {
-    /// The smallest first, so that it does not take a volume that only a larger one needs.
+    /// Those that have a node already, then the smallest first, so that it does not take a volume that only a larger one needs.
     claims: Vec<Open>,
     volumes: Vec<Arc<PersistentVolume>>,
 }
@@ -103,7 +103,7 @@ pub struct Waiting {
 impl Waiting {
     pub fn new(snapshot: &Snapshot, mut claims: Vec<Arc<PersistentVolumeClaim>>) -> Self {
         let (storage, drivers) = (&snapshot.storage, &snapshot.drivers);
-        claims.sort_by_key(|claim| claims::wanted(claim));
+        claims.sort_by_key(|claim| (claim.annotation(SELECTED_NODE).is_none(), claims::wanted(claim)));
         let is_asked_for = |volume: &&Arc<PersistentVolume>| {
             claims.iter().any(|claim| claims::class_of_volume(volume) == claims::class_of(claim))
         };
@@ -129,8 +129,9 @@ impl Waiting {
         const NO_VOLUME: &str = "node(s) didn't find available persistent volumes to bind";
         let mut taken: Vec<&str> = Vec::new();
         let choose = |(claim, class, rooms): &Open| {
+            // The driver may already have subtracted this very volume from its capacity, so that is not checked again.
             if let Some(selected) = claim.annotation(SELECTED_NODE) {
-                return (*selected == *node.name).then(|| Choice::Make(claim.clone())).ok_or(NO_VOLUME);
+                return (*selected == *node.name).then(|| Choice::Make(claim.clone(), None)).ok_or(NO_VOLUME);
             }
             let can_have = |volume: &&Arc<PersistentVolume>| {
                 !taken.contains(&volume.name())
@@ -144,8 +145,11 @@ impl Waiting {
             if !class.as_ref().is_some_and(|class| can_make(class, claim, node)) {
                 return Err(NO_VOLUME);
             }
-            let has_capacity = rooms.as_ref().is_none_or(|rooms| has_room(rooms, claims::wanted(claim), node));
-            has_capacity.then(|| Choice::Make(claim.clone())).ok_or("node(s) did not have enough free storage")
+            let (Some(rooms), Some(wanted)) = (rooms, claims::wanted(claim)) else {
+                return Ok(Choice::Make(claim.clone(), None));
+            };
+            let free = free_bytes(rooms, &wanted, node).ok_or("node(s) did not have enough free storage")?;
+            Ok(Choice::Make(claim.clone(), Some(free)))
         };
         self.claims.iter().map(choose).collect()
     }

@@ -98,18 +98,19 @@ fn volume(claim: &PersistentVolumeClaim, snapshot: &Snapshot) -> Option<Volume> 
 impl Judge for VolumeLimitsState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         if let Some((driver, _)) = self.picky.iter().find(|(_, nodes)| !nodes.contains(&*node.name)) {
-            return Refusal::by_node(format!("{driver} CSI driver is not installed on the node"));
+            return Refusal::by_pods(format!("{driver} CSI driver is not installed on the node"));
         }
         let limits = self.limits.get(&*node.name)?;
         let of_pods = node.pods.values().flat_map(|pod| {
             let keys = of_pod(&pod.pod).into_iter().map(|claim| object_key(pod.namespace(), &claim));
             keys.filter_map(|key| self.claims.get(&key)).collect::<Vec<_>>()
         });
-        let mut all: BTreeSet<&Volume> = of_pods.chain(self.attached.get(&*node.name).into_iter().flatten()).collect();
-        let before = all.len();
-        all.extend(&self.wanted);
-        let is_over = |(driver, limit): (&String, &usize)| all.iter().filter(|(of, _)| of == driver).count() > *limit;
-        match all.len() > before && limits.iter().any(is_over) {
+        let present: BTreeSet<&Volume> = of_pods.chain(self.attached.get(&*node.name).into_iter().flatten()).collect();
+        let is_over = |(driver, limit): (&String, &usize)| {
+            let added = self.wanted.iter().filter(|volume| volume.0 == *driver && !present.contains(volume)).count();
+            added > 0 && added + present.iter().filter(|(of, _)| of == driver).count() > *limit
+        };
+        match limits.iter().any(is_over) {
             true => Refusal::by_pods("node(s) exceed max volume count"),
             false => None,
         }

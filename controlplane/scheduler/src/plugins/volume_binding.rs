@@ -2,7 +2,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use keelstone_client::Object;
-use keelstone_runtime::claims::{capacity, class_of_volume, is_bound, of_pod, volume_of, waits_for_pod, wanted};
+use keelstone_machinery::quantity::Quantity;
+use keelstone_runtime::claims::{capacity, class_of, is_bound, of_pod, volume_of, waits_for_pod, wanted};
 
 use crate::{
     constants::{SCORE_MAX, VOLUME_BINDING_WEIGHT},
@@ -10,7 +11,7 @@ use crate::{
     node_info::NodeInfo,
     pod_info::PodInfo,
     snapshot::Snapshot,
-    storage::{reaches, Choice, Waiting},
+    storage::{reaches, Choice, Storage, Waiting},
 };
 
 /// The pod's PersistentVolumeClaims have volumes that the node can use, or can be bound or provisioned for it.
@@ -39,14 +40,8 @@ impl Plugin for VolumeBinding {
 
 fn prepare_state(pod: &PodInfo, snapshot: &Snapshot) -> Result<VolumeBindingState, String> {
     let storage = &snapshot.storage;
-    let (mut claims, mut bound, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
-    for name in of_pod(&pod.pod) {
-        let claim = storage.claim(pod.namespace(), &name);
-        claims.push(claim.ok_or_else(|| format!("persistentvolumeclaim \"{name}\" not found"))?);
-    }
-    if let Some(claim) = claims.iter().find(|claim| claim.is_terminating()) {
-        return Err(format!("persistentvolumeclaim \"{}\" is being deleted", claim.name()));
-    }
+    let claims = of_pod(&pod.pod).into_iter().map(|name| usable_claim(pod, &name, storage));
+    let (claims, mut bound, mut waiting) = (claims.collect::<Result<Vec<_>, _>>()?, Vec::new(), Vec::new());
     let waits = |claim: &PersistentVolumeClaim| {
         volume_of(claim).is_empty() && storage.class_of(claim).is_some_and(|class| waits_for_pod(class))
     };
@@ -62,6 +57,26 @@ fn prepare_state(pod: &PodInfo, snapshot: &Snapshot) -> Result<VolumeBindingStat
         }
     }
     Ok(VolumeBindingState { bound, waiting: Waiting::new(snapshot, waiting) })
+}
+
+/// # Errors
+/// Why the pod cannot use its claim of this name on any node.
+fn usable_claim<'s>(pod: &PodInfo, name: &str, storage: &'s Storage) -> Result<&'s Arc<PersistentVolumeClaim>, String> {
+    let mut named = pod.spec().volumes.iter().flatten().filter_map(|volume| volume.persistent_volume_claim.as_ref());
+    let is_ephemeral = !named.any(|source| source.claim_name == name);
+    let claim = storage.claim(pod.namespace(), name).ok_or_else(|| match is_ephemeral {
+        true => format!("waiting for ephemeral volume controller to create the persistentvolumeclaim {name:?}"),
+        false => format!("persistentvolumeclaim {name:?} not found"),
+    })?;
+    if claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost") {
+        Err(format!("persistentvolumeclaim {name:?} bound to non-existent persistentvolume {:?}", volume_of(claim)))
+    } else if claim.is_terminating() {
+        Err(format!("persistentvolumeclaim {name:?} is being deleted"))
+    } else if is_ephemeral && claim.controller_uid() != Some(pod.uid()) {
+        Err(format!("PVC {} was not created for pod {} (pod is not owner)", claim.key(), pod.key))
+    } else {
+        Ok(claim)
+    }
 }
 
 /// The volume choices to carry out for the pod's claims before it can start on this node.
@@ -83,15 +98,22 @@ impl Judge for VolumeBindingState {
         (!reasons.is_empty()).then_some(Refusal { reasons, by_pods: false })
     }
 
-    /// The more the volumes have beyond what the claims ask for, the better, in each class.
+    /// The more space is left beyond what the claims ask for, the better, in each class. The capacity for new volumes
+    /// counts only if the pod gets no existing volume.
     fn score(&self, node: &NodeInfo) -> i64 {
-        let (mut classes, choices) = (BTreeMap::new(), self.waiting.choose(node).unwrap_or_default());
+        let (mut classes, choices) =
+            (BTreeMap::<&str, (i64, i64)>::new(), self.waiting.choose(node).unwrap_or_default());
+        let keeps_some = choices.iter().any(|choice| matches!(choice, Choice::Keep(..)));
+        let size = |quantity: Option<Quantity>| quantity.map_or(0, |quantity| quantity.units());
         for choice in &choices {
-            let Choice::Keep(claim, volume) = choice else { continue };
-            let size = |quantity: Option<keelstone_machinery::quantity::Quantity>| quantity.map_or(0, |q| q.units());
-            let (asked, all): &mut (i64, i64) = classes.entry(class_of_volume(volume)).or_default();
-            *asked = asked.saturating_add(size(wanted(claim)));
-            *all = all.saturating_add(size(capacity(volume)));
+            let (Choice::Keep(claim, _) | Choice::Make(claim, _)) = choice;
+            let (asked, all) = classes.get(class_of(claim)).copied().unwrap_or_default();
+            let all = match choice {
+                Choice::Keep(_, volume) => all.saturating_add(size(capacity(volume))),
+                Choice::Make(_, Some(free)) if !keeps_some => *free,
+                Choice::Make(..) => continue,
+            };
+            classes.insert(class_of(claim), (asked.saturating_add(size(wanted(claim))), all));
         }
         let scores = classes.values().map(|(asked, all)| {
             if *all == 0 || asked > all {

@@ -184,6 +184,10 @@ impl Scheduler {
                     break;
                 }
             }
+            // While requests are in flight, a pod's binding could overtake the report of its last failure.
+            if self.work.is_empty() {
+                self.queue.end_a_backoff();
+            }
             self.meter.queue(&self.queue);
             let now = self.now();
             if self.work.len() < BINDINGS_MAX && self.queue.has_ready(now) {

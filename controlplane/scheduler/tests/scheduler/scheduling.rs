@@ -98,6 +98,20 @@ async fn pods_are_assigned_and_those_without_room_wait_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_idle_scheduler_gives_freed_room_to_the_next_pod_without_a_backoff() {
+    let api = FakeApi::new();
+    node(&api, "a", 1);
+    let names: Vec<_> = (10..40).map(|number| format!("p{number}")).collect();
+    names.iter().for_each(|name| pod(&api, name, "1"));
+    start(api.client(), "one");
+    for name in &names {
+        sleep(Duration::from_millis(200)).await;
+        assert_eq!((node_of(&api, name), load(&api)), ("a".into(), [("a".into(), 1)].into()), "{name}");
+        api.remove("pods", "n", name);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_important_pod_takes_the_place_of_one_that_matters_less() {
     let api = FakeApi::new();
     node(&api, "a", 2);

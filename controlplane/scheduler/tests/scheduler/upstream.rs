@@ -9,7 +9,7 @@ use k8s_openapi::api::{
     apps::v1::{ReplicaSet, StatefulSet},
     core::v1::{Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, ReplicationController, Service},
     policy::v1::PodDisruptionBudget,
-    storage::v1::StorageClass,
+    storage::v1::{CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment},
 };
 use keelstone_client::Object;
 use keelstone_scheduler::{examine, schedule, Decision, Objects, PodInfo, Preemption, Profile, Snapshot};
@@ -36,6 +36,10 @@ struct Cluster {
     volumes: Vec<Arc<PersistentVolume>>,
     classes: Vec<Arc<StorageClass>>,
     budgets: Vec<Arc<PodDisruptionBudget>>,
+    drivers: Vec<Arc<CSIDriver>>,
+    csi_nodes: Vec<Arc<CSINode>>,
+    capacities: Vec<Arc<CSIStorageCapacity>>,
+    attachments: Vec<Arc<VolumeAttachment>>,
 }
 
 #[derive(Deserialize)]
@@ -82,6 +86,10 @@ impl Cluster {
         set(&mut snapshot.storage.volumes, &self.volumes);
         set(&mut snapshot.storage.classes, &self.classes);
         set(&mut snapshot.budgets, &self.budgets);
+        set(&mut snapshot.drivers.about, &self.drivers);
+        set(&mut snapshot.drivers.nodes, &self.csi_nodes);
+        set(&mut snapshot.drivers.rooms, &self.capacities);
+        set(&mut snapshot.drivers.attachments, &self.attachments);
         snapshot
     }
 }
@@ -143,6 +151,11 @@ fn differences(profile: &Profile, snapshot: &Snapshot, theirs: &Answer) -> Vec<S
 fn decisions_are_those_of_kubernetes() {
     let path = std::env::var("SCHEDULER_CASES").unwrap_or_else(|_| "tests/upstream/cases.jsonl".into());
     compare(&path, &[Profile::named("default-scheduler")]);
+}
+
+#[test]
+fn decisions_on_the_volumes_of_drivers_are_those_of_kubernetes() {
+    compare("tests/upstream/volumes.jsonl", &[Profile::named("default-scheduler")]);
 }
 
 #[test]

@@ -21,6 +21,10 @@ type Cluster struct {
 	Volumes      []*corev1.PersistentVolume      `json:"volumes,omitempty"`
 	Classes      []*storagev1.StorageClass       `json:"classes,omitempty"`
 	Budgets      []*policyv1.PodDisruptionBudget `json:"budgets,omitempty"`
+	Drivers      []*storagev1.CSIDriver          `json:"drivers,omitempty"`
+	CSINodes     []*storagev1.CSINode            `json:"csiNodes,omitempty"`
+	Capacities   []*storagev1.CSIStorageCapacity `json:"capacities,omitempty"`
+	Attachments  []*storagev1.VolumeAttachment   `json:"attachments,omitempty"`
 }
 
 // objects are those that the scheduler reads from the API while it decides.
@@ -35,6 +39,10 @@ func (c *Cluster) objects() []runtime.Object {
 	all = appendAll(all, c.Claims)
 	all = appendAll(all, c.Volumes)
 	all = appendAll(all, c.Classes)
+	all = appendAll(all, c.Drivers)
+	all = appendAll(all, c.CSINodes)
+	all = appendAll(all, c.Capacities)
+	all = appendAll(all, c.Attachments)
 	return appendAll(all, c.Budgets)
 }
 

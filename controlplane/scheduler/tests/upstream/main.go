@@ -2,6 +2,7 @@
 //
 //	go run . cases -first 1 -count 150 > cases.jsonl   its decisions on clusters of a seeded generator
 //	go run . cases -count 60 -config profiles.yaml > profiles.jsonl  the same with other profiles
+//	go run . volumes -count 60 > volumes.jsonl       the same on clusters with CSI drivers
 //	go run . devices -first 1 -count 80 > devices.jsonl  the devices that its allocator gives to claims
 //	go run . speed -nodes 5000                         its processor time for each pod
 package main
@@ -15,6 +16,7 @@ import (
 	"io"
 	"os"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/klog/v2"
 )
 
@@ -29,21 +31,24 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("say what to do: cases, devices or speed")
+		return fmt.Errorf("say what to do: cases, volumes, devices or speed")
 	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	switch args[0] {
-	case "cases", "devices":
+	case "cases", "volumes", "devices":
 		first := flags.Uint64("first", 1, "the first seed")
 		count := flags.Uint64("count", 150, "how many seeds")
 		config := flags.String("config", "", "a KubeSchedulerConfiguration whose profiles take turns")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
-		if args[0] == "devices" {
+		switch args[0] {
+		case "devices":
 			return writeDevices(*first, *count)
+		case "volumes":
+			return writeCases(generateVolumes, *first, *count, *config)
 		}
-		return writeCases(*first, *count, *config)
+		return writeCases(generate, *first, *count, *config)
 	case "speed":
 		nodes := flags.Int("nodes", 5000, "nodes in the cluster")
 		pods := flags.Int("pods", 1000, "pods to place in each workload")
@@ -53,7 +58,7 @@ func run(args []string) error {
 		}
 		return measure(*nodes, *pods, *only)
 	default:
-		return fmt.Errorf("%q is none of cases, devices and speed", args[0])
+		return fmt.Errorf("%q is none of cases, volumes, devices and speed", args[0])
 	}
 }
 
@@ -64,7 +69,7 @@ type Case struct {
 	Asked   []Answer `json:"asked"`
 }
 
-func writeCases(first, count uint64, config string) error {
+func writeCases(generate func(uint64) (*Cluster, []*corev1.Pod), first, count uint64, config string) error {
 	out := bufio.NewWriter(os.Stdout)
 	defer out.Flush()
 	for seed := first; seed < first+count; seed++ {
