@@ -52,7 +52,8 @@ impl Times {
                 days += 1;
             } else if !has(self.hours, at.hour()) {
                 let day = at.date();
-                at = at.checked_add((60 - i64::from(at.minute())).minutes()).ok()?;
+                // Some clocks change at a quarter to the hour.
+                at = at.checked_add((15 - i64::from(at.minute() % 15)).minutes()).ok()?;
                 days += usize::from(at.date() != day);
             } else if has(self.minutes, at.minute()) {
                 return Some(at.timestamp());
@@ -172,5 +173,12 @@ mod tests {
         assert_eq!(next("2026-03-28T12:00:00Z"), "2026-03-30T00:30:00Z", "on the 29th there is no 2:30");
         assert_eq!(next("2026-10-24T12:00:00Z"), "2026-10-25T00:30:00Z");
         assert_eq!(next("2026-10-25T00:30:00Z"), "2026-10-25T01:30:00Z", "and then there are two");
+    }
+
+    #[test]
+    fn a_clock_that_jumps_from_2_45_to_3_45() {
+        let chatham = TimeZone::posix("<+1245>-12:45<+1345>,M9.5.0/2:45,M4.1.0/3:45").unwrap();
+        let next = Schedule::parse("47 3 * * *").unwrap().next("2019-09-28T13:57:48Z".parse().unwrap(), &chatham);
+        assert_eq!(next.unwrap().to_string(), "2019-09-28T14:02:00Z");
     }
 }

@@ -2,5 +2,8 @@
 
 pub mod plan;
 mod reconcile;
+mod times;
+#[cfg(test)]
+mod upstream;
 
 pub use reconcile::CronJobController;

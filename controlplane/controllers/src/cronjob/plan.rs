@@ -63,7 +63,10 @@ pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], schedule: &Schedule, zone: &TimeZ
     if spec.suspend == Some(true) {
         return plan;
     }
-    plan.next = schedule.next(now, zone).map(|next| clock::between(now, next));
+    // The times of `@every` depend on the last run. If that is in the future, the clock may be corrected at any moment.
+    let since = last_run(cron, now).min(now);
+    let latest = schedule.last(since, now, zone).unwrap_or(since);
+    plan.next = schedule.next(latest, zone).map(|next| clock::between(now, next));
     let due = schedule.last(counted_from(cron, now), now, zone);
     // The job for this time exists already if the last attempt failed to write the status.
     active.retain(|job| due.is_none_or(|due| job.name() != job_name(cron, due)));
@@ -89,10 +92,15 @@ pub(super) fn has_missed_many(cron: &CronJob, schedule: &Schedule, zone: &TimeZo
     std::iter::successors(next(&counted_from(cron, now)), next).nth(MISSED_RUNS_MAX).is_some()
 }
 
+/// The time of the last run, or else of the creation.
+fn last_run(cron: &CronJob, now: Timestamp) -> Timestamp {
+    let last = cron.status.as_ref().and_then(|status| status.last_schedule_time.as_ref());
+    last.or(cron.metadata.creation_timestamp.as_ref()).map_or(now, |time| time.0)
+}
+
 /// The runs after this time are still to start.
 fn counted_from(cron: &CronJob, now: Timestamp) -> Timestamp {
-    let last = cron.status.as_ref().and_then(|status| status.last_schedule_time.as_ref());
-    let since = last.or(cron.metadata.creation_timestamp.as_ref()).map_or(now, |time| time.0);
+    let since = last_run(cron, now);
     let earliest = cron.spec.starting_deadline_seconds.map(|deadline_s| now.as_second().saturating_sub(deadline_s));
     earliest.and_then(|earliest| Timestamp::from_second(earliest).ok()).map_or(since, |earliest| earliest.max(since))
 }
@@ -209,6 +217,7 @@ mod tests {
         assert_eq!(planned(json!({"startingDeadlineSeconds": 60}), None, &[], "00:35:10").due, None);
         assert_eq!(planned(json!({"suspend": true}), None, &[], "00:35:10").due, None);
         assert_eq!(planned(json!({}), None, &[], "00:35:10").next, Some(Duration::from_secs(290)));
+        assert_eq!(planned(json!({}), Some("09:00:00"), &[], "00:35:10").next, Some(Duration::from_secs(290)));
     }
 
     #[test]
