@@ -71,6 +71,8 @@ pub const CHECKED_KINDS_MAX: usize = 10;
 pub const SILENT_NODE_KEEPS_S: u64 = 360;
 /// How often an autoscaler polls its metrics.
 pub const SCALE_POLL_S: u64 = 15;
+/// An update of a scale is repeated after this many conflicts at most. After that, it waits for the next poll.
+pub(crate) const SCALE_CONFLICTS_MAX: usize = 4;
 #[deprecated(since = "0.2.0", note = "use `SCALE_POLL_S`")]
 pub const SCALE_LOOK_S: u64 = SCALE_POLL_S;
 /// How far a metric may be from its target, as a part of it, before the number of pods changes.

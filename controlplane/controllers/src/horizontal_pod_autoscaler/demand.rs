@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use keelstone_client::Object;
-use keelstone_machinery::quantity::Quantity;
+use keelstone_machinery::{amounts, quantity::Quantity};
+use serde_json::json;
 
 use crate::{
     common::{clock, pods},
@@ -226,7 +227,11 @@ fn request(pod: &Pod, resource: &str, wanted: Option<&str>) -> Result<i64, Strin
     };
     let of_pod = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref());
     if wanted.is_none() && of_pod.is_some_and(|requests| !requests.is_empty()) {
-        return milli(of_pod).ok_or_else(|| format!("missing pod-level request for {resource} in Pod {name}"));
+        let pod = json!({"spec": spec});
+        let mut all = amounts::of_pod(&pod, "requests");
+        amounts::add(&mut all, amounts::read(&pod["spec"]["overhead"]));
+        let missing = || format!("missing pod-level request for {resource} in Pod {name}");
+        return all.get(resource).map(Quantity::milli).ok_or_else(missing);
     }
     let sidecars = spec.init_containers.iter().flatten().filter(|c| c.restart_policy.as_deref() == Some("Always"));
     let counted = spec.containers.iter().chain(sidecars).filter(|c| wanted.is_none_or(|wanted| wanted == c.name));

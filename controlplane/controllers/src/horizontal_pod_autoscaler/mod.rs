@@ -10,5 +10,7 @@ pub mod plan;
 mod reconcile;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod upstream;
 
 pub use reconcile::HorizontalPodAutoscalers;

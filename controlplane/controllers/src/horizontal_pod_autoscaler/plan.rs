@@ -114,6 +114,14 @@ pub fn set_condition(
     }
 }
 
+/// What is known once the target's scale has been read.
+pub(super) fn undecided(autoscaler: &HorizontalPodAutoscaler, replicas: i32, now: Timestamp) -> Decision {
+    let mut decision = Decision { status: status(autoscaler, replicas), ..Decision::default() };
+    let got = ("SucceededGetScale", "the HPA controller was able to get the target's current scale");
+    set_condition(&mut decision.status, ("AbleToScale", true), got, now);
+    decision
+}
+
 /// `measured`: for each metric of the autoscaler, if [`needs_metrics`] says so.
 pub fn plan(
     autoscaler: &HorizontalPodAutoscaler,
@@ -123,9 +131,7 @@ pub fn plan(
     now: Timestamp,
 ) -> Decision {
     let (current, range) = (scale.replicas, range(autoscaler));
-    let mut decision = Decision { status: status(autoscaler, current), ..Decision::default() };
-    let got = ("SucceededGetScale", "the HPA controller was able to get the target's current scale");
-    set_condition(&mut decision.status, ("AbleToScale", true), got, now);
+    let mut decision = undecided(autoscaler, current, now);
     history.begin(current, now);
     if !needs_metrics(autoscaler, current) {
         if current == 0 {
@@ -180,7 +186,7 @@ fn wish(
             }
             Err(failure) => {
                 // Each metric's status has the index of the metric.
-                statuses.push(MetricStatus { type_: metric.type_.clone(), ..MetricStatus::default() });
+                statuses.push(MetricStatus::default());
                 decision.events.push((EventType::Warning, failure.reason, failure.why.clone()));
                 failed += 1;
                 first.get_or_insert(failure);
@@ -342,7 +348,9 @@ fn of_resource(
     });
     let (replicas, usage) = found.map_err(|why| format!("failed to get {resource} {what}: {why}"))?;
     let average = match resource {
-        "memory" => Some(ApiQuantity(Quantity::from_bytes(usage.average / 1000).to_string())),
+        "memory" if usage.average % 1000 == 0 => {
+            Some(ApiQuantity(Quantity::from_bytes(usage.average / 1000).to_string()))
+        }
         _ => quantity(usage.average),
     };
     let current = MetricValueStatus {
@@ -407,13 +415,16 @@ pub fn finish(
     }
     let message = format!("the HPA controller was able to update the target scale to {to}");
     set_condition(status, ("AbleToScale", true), ("SucceededRescale", &message), now);
-    let to_zero = from > 0 && to == 0 && counts_others(autoscaler);
-    let said = match to_zero {
-        true => ("ScaledToZero", "the HPA controller scaled the workload to zero"),
-        false => ("NotScaledToZero", "the HPA controller did not scale the workload to zero"),
-    };
-    set_condition(status, ("ScaledToZero", to_zero), said, now);
+    set_scaled_to_zero(status, from > 0 && to == 0 && counts_others(autoscaler), now);
     status.desired_replicas = to;
     status.last_scale_time = Some(Time(now));
     decision.events.push((EventType::Normal, "SuccessfulRescale", format!("New size: {to}; reason: {why}")));
+}
+
+pub(super) fn set_scaled_to_zero(status: &mut HorizontalPodAutoscalerStatus, is_zero: bool, now: Timestamp) {
+    let said = match is_zero {
+        true => ("ScaledToZero", "the HPA controller scaled the workload to zero"),
+        false => ("NotScaledToZero", "the HPA controller did not scale the workload to zero"),
+    };
+    set_condition(status, ("ScaledToZero", is_zero), said, now);
 }

@@ -9,13 +9,17 @@ use futures::future::join_all;
 use k8s_openapi::api::{
     autoscaling::{
         v1::{Scale as ApiScale, ScaleSpec},
-        v2::{HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec},
+        v2::{HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec, HorizontalPodAutoscalerStatus},
     },
     core::v1::Pod,
 };
-use keelstone_client::{split_key, Client, DynamicApi, EventRecorder, EventType, Object, ObjectRef, Store};
+use keelstone_client::{
+    split_key, Client, ClientError, ClientResult, DynamicApi, EventRecorder, EventType, Object, ObjectRef, Store,
+};
 use keelstone_machinery::selector::LabelSelector;
-use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use keelstone_runtime::{
+    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -25,7 +29,7 @@ use super::{
 };
 use crate::{
     common::{clock, discovery, selector},
-    constants::{CONTROLLER_WORKERS, SCALE_POLL_S},
+    constants::{CONTROLLER_WORKERS, SCALE_CONFLICTS_MAX, SCALE_POLL_S},
 };
 
 /// Sets the number of replicas of what HorizontalPodAutoscalers name.
@@ -34,6 +38,7 @@ pub struct HorizontalPodAutoscalers {
     recorder: EventRecorder,
     autoscalers: Store<HorizontalPodAutoscaler>,
     pods: Store<Pod>,
+    expectations: Expectations,
     /// By the autoscaler's key.
     states: Mutex<BTreeMap<String, AutoscalerState>>,
 }
@@ -52,15 +57,21 @@ struct AutoscalerState {
 type Refusal = (&'static str, &'static str, String);
 
 impl HorizontalPodAutoscalers {
-    pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
+    pub(super) fn new(client: &Client, autoscalers: Store<HorizontalPodAutoscaler>, pods: Store<Pod>) -> Self {
         let client = client.named("horizontal-pod-autoscaler");
-        let this = Arc::new(Self {
-            recorder: EventRecorder::new(&client, "horizontal-pod-autoscaler", ""),
-            autoscalers: informers.store(),
-            pods: informers.store(),
+        let recorder = EventRecorder::new(&client, "horizontal-pod-autoscaler", "");
+        Self {
+            recorder,
+            autoscalers,
+            pods,
+            expectations: Expectations::new(client.env()),
             states: Mutex::default(),
             client,
-        });
+        }
+    }
+
+    pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
+        let this = Arc::new(Self::new(client, informers.store(), informers.store()));
         Controller::new(this.client.env(), this.clone())
             .workers(CONTROLLER_WORKERS)
             .watch(&this.autoscalers)
@@ -108,9 +119,22 @@ impl HorizontalPodAutoscalers {
         discovery::scale_of(&self.client, api_version, &target.kind, autoscaler.namespace(), &target.name).await
     }
 
-    async fn decide(&self, key: &str, autoscaler: &HorizontalPodAutoscaler) -> Decision {
+    async fn write_status(
+        &self,
+        autoscaler: &mut HorizontalPodAutoscaler,
+        status: HorizontalPodAutoscalerStatus,
+    ) -> ClientResult<()> {
+        let changed = HorizontalPodAutoscaler { status: Some(status), ..autoscaler.clone() };
+        let written = self.client.resource::<HorizontalPodAutoscaler>().update_status(&changed).await;
+        self.expectations.wrote(&autoscaler.key(), &written);
+        *autoscaler = written?;
+        Ok(())
+    }
+
+    /// Scales the target if necessary. The caller writes the resulting status and events.
+    pub(super) async fn decide(&self, key: &str, autoscaler: &mut HorizontalPodAutoscaler) -> Decision {
         let env = self.client.env();
-        let (api, mut target) = match self.scale_of(autoscaler).await {
+        let (api, target) = match self.scale_of(autoscaler).await {
             Ok(found) => found,
             Err(error) => {
                 let mut decision = Decision {
@@ -135,10 +159,12 @@ impl HorizontalPodAutoscalers {
                     selector
                 }
                 Err((event, reason, message)) => {
-                    let mut decision = Decision { status: plan::status(autoscaler, replicas), ..Decision::default() };
+                    self.states().entry(key.to_owned()).or_default().history.begin(replicas, clock::now(env));
+                    let mut decision = plan::undecided(autoscaler, replicas, clock::now(env));
                     let said = (reason, message.as_str());
                     plan::set_condition(&mut decision.status, ("ScalingActive", false), said, clock::now(env));
-                    decision.events.push((EventType::Warning, event, message));
+                    let reasons = [event, "FailedComputeMetricsReplicas"];
+                    decision.events.extend(reasons.map(|reason| (EventType::Warning, reason, message.clone())));
                     return decision;
                 }
             };
@@ -150,10 +176,20 @@ impl HorizontalPodAutoscalers {
         let mut history = self.states().get(key).map(|states| states.history.clone()).unwrap_or_default();
         let mut decision = plan::plan(autoscaler, &scale, &measured, &mut history, now);
         if let Some((to, _)) = decision.replicas {
-            let name = target.metadata.name.clone().unwrap_or_default();
-            target.spec = Some(ScaleSpec { replicas: Some(to) });
-            let set = api.update_subresource::<ApiScale>(&name, "scale", &target).await;
-            let set = set.map(drop).map_err(|error| error.to_string());
+            let set = async {
+                // A workload that is at zero without this condition counts as paused, and would never be scaled up again.
+                if to == 0 {
+                    let mut status = autoscaler.status.clone().unwrap_or_default();
+                    plan::set_scaled_to_zero(&mut status, true, now);
+                    self.write_status(autoscaler, status).await?;
+                }
+                rescale(&api, target, to).await
+            };
+            let set = set.await;
+            if to == 0 && set.as_ref().is_err_and(ClientError::is_outcome_unknown) {
+                plan::set_scaled_to_zero(&mut decision.status, true, now);
+            }
+            let set = set.map_err(|error| error.to_string());
             plan::finish(autoscaler, &mut decision, replicas, &set, now);
             if set.is_ok() {
                 history.scaled(replicas, to, now);
@@ -164,6 +200,22 @@ impl HorizontalPodAutoscalers {
     }
 }
 
+/// Sets the number of replicas, unless somebody else has changed that number since `target` was read.
+async fn rescale(api: &DynamicApi, mut target: ApiScale, to: i32) -> ClientResult<()> {
+    let (name, from, mut conflicts) = (target.name().to_owned(), target.spec.clone(), 0);
+    loop {
+        target.spec = Some(ScaleSpec { replicas: Some(to) });
+        let conflict = match api.update_subresource::<ApiScale>(&name, "scale", &target).await {
+            Err(error) if error.is_conflict() && conflicts < SCALE_CONFLICTS_MAX => error,
+            outcome => return outcome.map(drop),
+        };
+        (target, conflicts) = (api.get_subresource(&name, "scale").await?, conflicts + 1);
+        if target.spec != from {
+            return Err(conflict);
+        }
+    }
+}
+
 #[async_trait]
 impl Reconciler for HorizontalPodAutoscalers {
     fn name(&self) -> &'static str {
@@ -171,8 +223,10 @@ impl Reconciler for HorizontalPodAutoscalers {
     }
 
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
-        let (namespace, name) = split_key(key);
-        let Some(autoscaler) = self.autoscalers.get_in(namespace, name) else {
+        if !self.expectations.caught_up(key, &self.client.resource(), &self.autoscalers).await? {
+            return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
+        }
+        let Some(autoscaler) = self.autoscalers.get(key) else {
             self.states().remove(key);
             return Ok(Action::Done);
         };
@@ -185,14 +239,14 @@ impl Reconciler for HorizontalPodAutoscalers {
                 return Ok(Action::Requeue(left));
             }
         }
-        let decision = self.decide(key, &autoscaler).await;
+        let mut autoscaler = Arc::unwrap_or_clone(autoscaler);
+        let decision = self.decide(key, &mut autoscaler).await;
         for (kind, reason, message) in decision.events {
-            self.recorder.event(&ObjectRef::of(&*autoscaler), kind, reason, message);
+            self.recorder.event(&ObjectRef::of(&autoscaler), kind, reason, message);
         }
         self.states().entry(key.to_owned()).or_default().reconciled = Some((now, autoscaler.spec.clone()));
         if autoscaler.status.as_ref() != Some(&decision.status) {
-            let changed = HorizontalPodAutoscaler { status: Some(decision.status), ..(*autoscaler).clone() };
-            match self.client.resource::<HorizontalPodAutoscaler>().update_status(&changed).await {
+            match self.write_status(&mut autoscaler, decision.status).await {
                 Err(error) if error.is_conflict() => {
                     // It is shown the next time.
                     tracing::debug!(key, %error, "an autoscaler's status has changed meanwhile");
