@@ -71,9 +71,25 @@ fn between(node: Node, old: Option<&Value>, new: Option<&Value>) -> Comparison {
     match (old, new) {
         (_, None) => out.removed.member = true,
         (Some(old), Some(new)) if has_parts && is_container(old) && is_container(new) => {}
+        (Some(old), Some(new)) if is_respelled(old, new) => {}
         _ => out.written.member = true,
     }
     out
+}
+
+/// Whether the values differ at most as `2.0` does from `2`. Raw data keeps the spelling of its numbers.
+fn is_respelled(old: &Value, new: &Value) -> bool {
+    match (old, new) {
+        (Value::Number(old), Value::Number(new)) if old.is_f64() != new.is_f64() => old.as_f64() == new.as_f64(),
+        (Value::Array(old), Value::Array(new)) => {
+            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_respelled(old, new))
+        }
+        (Value::Object(old), Value::Object(new)) => {
+            old.len() == new.len()
+                && old.iter().all(|(key, old)| new.get(key).is_some_and(|new| is_respelled(old, new)))
+        }
+        _ => old == new,
+    }
 }
 
 /// The items that have one key. If there are several, they are owned as one.

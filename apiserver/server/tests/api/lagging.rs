@@ -162,3 +162,26 @@ async fn a_refusal_has_no_warnings_about_an_outdated_object() {
         hold_ports(&server, 0).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_warns_of_each_object_as_it_is_stored() {
+    let (server, maps) = (TestServer::start_lagging().await, "/api/v1/namespaces/default/configmaps");
+    let (policies, metadata) = ("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic", json!({"name": "p"}));
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["configmaps"]});
+    let validation = json!({"expression": "false", "messageExpression": "string(oldObject.data.text)"});
+    let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]});
+    server.create(&format!("{policies}ies"), &json!({"metadata": metadata, "spec": spec})).await;
+    let spec = json!({"policyName": "p", "validationActions": ["Warn"]});
+    server.create(&format!("{policies}ybindings"), &json!({"metadata": metadata, "spec": spec})).await;
+    for name in ["a", "b"] {
+        server.create(maps, &json!({"metadata": {"name": name}, "data": {"text": format!("old-{name}")}})).await;
+    }
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    set(&server, &format!("{maps}/b"), "/data/text", json!("new-b")).await;
+    // A list at version 0 does not wait for the cache.
+    let request = Request::delete(format!("{maps}?resourceVersion=0")).header("content-type", "application/json");
+    let (code, headers, _) = server.send(admin(), request.body("{}".into()).unwrap()).await;
+    assert_eq!(code, 200);
+    let warnings = format!("{:?}", headers.get_all("warning").iter().collect::<Vec<_>>());
+    assert_eq!(["old-a", "old-b", "new-b"].map(|text| warnings.contains(text)), [true, false, true], "{warnings}");
+}

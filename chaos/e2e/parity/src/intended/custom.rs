@@ -3,7 +3,7 @@
 use keelstone_machinery::meta;
 use serde_json::Value;
 
-use super::mismatch::{all_causes, Mismatch, GENERATION, OWNERS};
+use super::mismatch::{all_causes, pointer_to, Mismatch, GENERATION, OWNERS};
 use crate::{
     alike::{is_custom, value, Difference},
     generate::pointers,
@@ -82,6 +82,15 @@ impl Mismatch<'_> {
             })
     }
 
+    /// Kubernetes finds no old item for the key `2.0`, and skips the item's rules that use `oldSelf`.
+    pub(super) fn evades_rule_by_fractional_key(&self) -> bool {
+        let is_of_such_item = |cause: &Value| {
+            let key = self.step.body.pointer(&format!("{}/m", pointer_to(text(&cause["field"]))));
+            text(&cause["message"]).contains("oldSelf") && key.is_some_and(Value::is_f64)
+        };
+        self.codes == (422, 200) && all_causes(self.ours, is_of_such_item)
+    }
+
     pub(super) fn has_fractional_factor(&self) -> bool {
         self.codes.1 == 422 && text(&self.theirs["message"]).contains("must be positive: 0")
     }
@@ -135,13 +144,14 @@ impl Mismatch<'_> {
         let is_kept = |cause: &Value| {
             let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
             let item = pointer_to(item);
+            let mut paths = self.step.body.as_array().into_iter().flatten().map(|operation| text(&operation["path"]));
             self.step.body.pointer(&item).is_none()
+                && paths.all(|path| !path.starts_with(&item) && !item.starts_with(path.trim_end_matches('-')))
                 && self.ours.pointer(&item).is_some_and(|item| item["name"].is_null())
         };
         let lacks_key = ["].name: Required", "] in body must be of type object"];
         self.codes == (200, 422)
             && is_custom(self.ours)
-            && self.step.body.is_object()
             && lacks_key.iter().any(|words| text(&self.theirs["message"]).contains(words))
             && all_causes(self.theirs, is_kept)
     }
@@ -179,9 +189,4 @@ impl Mismatch<'_> {
             && meta::managed_fields(self.before).iter().any(is_in_it)
             && (self.codes.1 == 409 || self.is_only_in(&[OWNERS]))
     }
-}
-
-/// The JSON pointer for the field of a cause.
-fn pointer_to(field: &str) -> String {
-    format!("/{}", field.replace(['.', '['], "/").replace(']', ""))
 }

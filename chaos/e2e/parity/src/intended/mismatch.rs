@@ -146,6 +146,14 @@ impl Mismatch<'_> {
         self.differences.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none())
     }
 
+    pub(super) fn refuses_empty_lifecycle(&self) -> bool {
+        let is_empty = |cause: &Value| {
+            let at = pointer_to(text(&cause["field"]));
+            at.ends_with("/lifecycle") && self.step.body.pointer(&at).is_some_and(|sent| value("", sent).is_none())
+        };
+        self.codes.0 < 300 && all_causes(self.theirs, is_empty)
+    }
+
     pub(super) fn repeats_raw_field(&self) -> bool {
         self.has_sent(TWICE) && self.differences.iter().all(|one| one.at.contains("/opaque/parameters"))
     }
@@ -383,8 +391,15 @@ impl Mismatch<'_> {
     }
 }
 
+/// The cause that says that CEL rules were skipped does not count, because it only follows from another one.
 pub(super) fn all_causes(status: &Value, is_such: impl Fn(&Value) -> bool) -> bool {
-    status["details"]["causes"].as_array().is_some_and(|causes| causes.iter().all(is_such))
+    let is_own = |cause: &&Value| !text(&cause["message"]).contains("some validation rules were not checked");
+    status["details"]["causes"].as_array().is_some_and(|causes| causes.iter().filter(is_own).all(is_such))
+}
+
+/// The JSON pointer for the field of a cause.
+pub(super) fn pointer_to(field: &str) -> String {
+    format!("/{}", field.replace(['.', '['], "/").replace(']', ""))
 }
 
 /// True for an object with two ports of one number, and for a refusal because of duplicate ports.

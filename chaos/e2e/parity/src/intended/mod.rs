@@ -40,7 +40,8 @@ type Test = fn(&Mismatch<'_>) -> bool;
 const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.spoils_metadata_by_status(),
         "A write to `status` cannot set a finalizer or an annotation that an update could not set."),
-    (|m| m.has_fractional_key() || m.has_fractional_integer() || m.rewrites_fractional_data(),
+    (|m| m.has_fractional_key() || m.has_fractional_integer() || m.evades_rule_by_fractional_key()
+        || m.rewrites_fractional_data(),
         "`2.0` counts as `2` in a merge key, in a custom object's replicas, ratcheting, CEL rules and integers from 2^53 on, \
          and in immutable raw data."),
     (|m| m.respells_raw_number(), "A patch of another field does not rewrite a stored `2.0` in raw data as `2`."),
@@ -59,7 +60,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The versions of a CRD may have equal schemas but different `selectableFields`, or the reverse."),
     (|m| m.has_empty_keyword(),
         "The root of a schema may have empty keywords, such as `definitions: {}`, also with the subresource `status`."),
-    (|m| m.owns_empty_lifecycle(), LIFECYCLE),
+    (|m| m.owns_empty_lifecycle() || m.refuses_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
     (|m| m.reports_raw_duplicate(), "A duplicate key within a raw field is reported, because only one value is stored."),
     (|m| m.repeats_schema(),

@@ -220,3 +220,42 @@ fn a_webhook_may_refuse_the_deletion_of_a_collection_only_if_it_is_repeated() {
     };
     assert!(is_excused("eviction", Some(30)) && !is_excused("eviction", None) && !is_excused("get", Some(30)));
 }
+
+#[test]
+fn a_transition_rule_may_be_skipped_only_for_an_item_with_a_fractional_key() {
+    let is_excused = |key: Value, message| {
+        let sent = thing(&json!({"uid": "u"}), &json!({"special": [{"m": key}]}));
+        is_intended("merge patch", &sent, &invalid("spec.special[0]", message), &sent)
+    };
+    assert!(is_excused(2.0.into(), "self.n >= oldSelf.n"));
+    assert!(!is_excused(2.into(), "self.n >= oldSelf.n") && !is_excused(2.0.into(), "self.n > 0"));
+}
+
+#[test]
+fn skipped_rules_are_no_cause_of_their_own() {
+    let sized = |size: Value| thing(&json!({"uid": "u"}), &json!({"size": size}));
+    let is_excused = |message: &str| {
+        let causes =
+            json!([{"field": "spec.size", "reason": "FieldValueTypeInvalid"}, {"field": "<nil>", "message": message}]);
+        let theirs = json!({"code": 422, "details": {"causes": causes}});
+        is_intended("update", &sized(2_f64.powi(53).into()), &sized((1_i64 << 53).into()), &theirs)
+    };
+    assert!(is_excused("some validation rules were not checked") && !is_excused("failed rule"));
+}
+
+#[test]
+fn an_item_without_its_key_is_excused_only_if_a_json_patch_leaves_it_alone() {
+    let (ours, theirs) =
+        (thing(&json!({"uid": "u"}), &json!({"k": [{}]})), invalid("spec.k[0].name", "Required value"));
+    let is_excused = |path| is_intended("JSON patch", &json!([{"op": "add", "path": path}]), &ours, &theirs);
+    assert_eq!(["/metadata/labels", "/spec/k/0/a", "/spec/k/-", "/spec"].map(is_excused), [true, false, false, false]);
+}
+
+#[test]
+fn only_an_empty_lifecycle_may_be_refused_by_kubernetes_alone() {
+    let is_excused = |lifecycle: Value| {
+        let pod = json!({"spec": {"initContainers": [{"lifecycle": lifecycle}]}});
+        is_intended("apply", &pod, &json!({"kind": "Pod"}), &invalid("spec.initContainers[0].lifecycle", ""))
+    };
+    assert!(is_excused(json!({})) && !is_excused(json!({"preStop": {"sleep": {"seconds": 1}}})));
+}
