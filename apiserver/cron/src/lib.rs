@@ -72,6 +72,11 @@ impl Schedule {
         parse::schedule(text)
     }
 
+    /// The name in a `TZ=` or `CRON_TZ=` prefix, which [`Self::parse`] skips.
+    pub fn zone_name(text: &str) -> Option<&str> {
+        parse::split_zone(text).0
+    }
+
     /// The first time after this one; `None` if there is none, as for the 30th of February.
     pub fn next(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         match self {

@@ -28,12 +28,15 @@ const SHORT: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
 ];
 
+/// The time zone in front of a schedule, and the rest.
+pub fn split_zone(text: &str) -> (Option<&str>, &str) {
+    let Some(rest) = text.strip_prefix("TZ=").or_else(|| text.strip_prefix("CRON_TZ=")) else { return (None, text) };
+    let (zone, rest) = rest.split_once(' ').unwrap_or((rest, ""));
+    (Some(zone), rest.trim())
+}
+
 pub fn schedule(text: &str) -> Result<Schedule, String> {
-    // A time zone in front is judged by the caller.
-    let text = match text.strip_prefix("TZ=").or_else(|| text.strip_prefix("CRON_TZ=")) {
-        Some(rest) => rest.split_once(' ').map_or("", |(_, rest)| rest.trim()),
-        None => text,
-    };
+    let (_, text) = split_zone(text);
     if text.is_empty() {
         return Err("empty spec string".into());
     }

@@ -63,9 +63,14 @@ pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], schedule: &Schedule, zone: &TimeZ
     if spec.suspend == Some(true) {
         return plan;
     }
-    // The times of `@every` depend on the last run. If that is in the future, the clock may be corrected at any moment.
-    let since = last_run(cron, now).min(now);
-    let latest = schedule.last(since, now, zone).unwrap_or(since);
+    let latest = match schedule {
+        Schedule::Times(_) => now,
+        // These times depend on the last run. If that is in the future, the clock may be corrected at any moment.
+        Schedule::Every(_) => {
+            let since = last_run(cron, now).min(now);
+            schedule.last(since, now, zone).unwrap_or(since)
+        }
+    };
     plan.next = schedule.next(latest, zone).map(|next| clock::between(now, next));
     let due = schedule.last(counted_from(cron, now), now, zone);
     // The job for this time exists already if the last attempt failed to write the status.

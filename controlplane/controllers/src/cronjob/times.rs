@@ -7,8 +7,7 @@ use keelstone_cron::Schedule;
 /// The reason and the message of an event.
 pub(super) fn of(spec: &CronJobSpec) -> Result<(Schedule, TimeZone), (&'static str, String)> {
     // An old CronJob, such as an imported one, may name its zone in front of the schedule.
-    let prefixed = ["TZ=", "CRON_TZ="].iter().find_map(|prefix| spec.schedule.strip_prefix(prefix)?.split(' ').next());
-    let zone = match prefixed.or(spec.time_zone.as_deref()) {
+    let zone = match Schedule::zone_name(&spec.schedule).or(spec.time_zone.as_deref()) {
         None | Some("" | "Local" | "UTC" | "Etc/UTC") => TimeZone::UTC,
         Some(name) => zone_named(name).ok_or_else(|| ("UnknownTimeZone", format!("unknown time zone {name}")))?,
     };
