@@ -31,6 +31,15 @@ pub fn of_pod(pod: &Pod) -> Vec<String> {
     volumes.filter_map(name).collect()
 }
 
+/// # Errors
+/// If the claim, which has the name of one of the pod's ephemeral volumes, belongs to somebody else.
+pub fn check_owner(claim: &PersistentVolumeClaim, pod: &Pod) -> Result<(), String> {
+    match claim.controller_uid() == Some(pod.uid()) {
+        true => Ok(()),
+        false => Err(format!("PVC {} was not created for pod {} (pod is not owner)", claim.key(), pod.key())),
+    }
+}
+
 /// The class that a claim asks for; empty if none.
 pub fn class_of(claim: &PersistentVolumeClaim) -> &str {
     let named = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());

@@ -6,7 +6,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use keelstone_client::{Client, ClientResult, EventRecorder, Object, Store};
-use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use keelstone_runtime::{claims::check_owner, Action, Controller, ReconcileError, Reconciler, SharedInformers};
 
 use crate::{common::ownership::controller_reference, constants::CONTROLLER_WORKERS};
 
@@ -80,19 +80,14 @@ impl Reconciler for EphemeralVolumes {
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         let Some(pod) = self.pods.get(key).filter(|pod| !pod.is_terminating()) else { return Ok(Action::Done) };
         for (volume, claim) in claims_of(&pod) {
-            let error = match self.claims.get(&claim.key()) {
-                Some(known) if known.controller_uid() == Some(pod.uid()) => continue,
-                Some(_) => {
-                    let text = format!("PVC {} was not created for pod {key} (pod is not owner)", claim.key());
-                    ReconcileError::Other(text)
-                }
-                None => match self.make(&claim).await {
-                    Ok(()) => continue,
-                    Err(error) => error.into(),
-                },
+            let outcome = match self.claims.get(&claim.key()) {
+                Some(known) => check_owner(&known, &pod).map_err(ReconcileError::Other),
+                None => self.make(&claim).await.map_err(ReconcileError::from),
             };
-            self.events.warning(&*pod, "FailedBinding", format!("ephemeral volume {volume}: {error}"));
-            return Err(error);
+            if let Err(error) = outcome {
+                self.events.warning(&*pod, "FailedBinding", format!("ephemeral volume {volume}: {error}"));
+                return Err(error);
+            }
         }
         Ok(Action::Done)
     }

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use keelstone_client::Object;
 use keelstone_machinery::quantity::Quantity;
-use keelstone_runtime::claims::{capacity, class_of, is_bound, of_pod, volume_of, waits_for_pod, wanted};
+use keelstone_runtime::claims::{capacity, check_owner, class_of, is_bound, of_pod, volume_of, waits_for_pod, wanted};
 
 use crate::{
     constants::{SCORE_MAX, VOLUME_BINDING_WEIGHT},
@@ -72,8 +72,8 @@ fn usable_claim<'s>(pod: &PodInfo, name: &str, storage: &'s Storage) -> Result<&
         Err(format!("persistentvolumeclaim {name:?} bound to non-existent persistentvolume {:?}", volume_of(claim)))
     } else if claim.is_terminating() {
         Err(format!("persistentvolumeclaim {name:?} is being deleted"))
-    } else if is_ephemeral && claim.controller_uid() != Some(pod.uid()) {
-        Err(format!("PVC {} was not created for pod {} (pod is not owner)", claim.key(), pod.key))
+    } else if is_ephemeral {
+        check_owner(claim, &pod.pod).map(|()| claim)
     } else {
         Ok(claim)
     }
