@@ -22,6 +22,13 @@ pub fn of_pod(pod: &Value, list: &str) -> Amounts {
     all
 }
 
+/// What a pod takes of its node: its requests and its overhead.
+pub fn with_overhead(pod: &Value) -> Amounts {
+    let mut requests = of_pod(pod, "requests");
+    add(&mut requests, read(&pod["spec"]["overhead"]));
+    requests
+}
+
 /// The highest amounts that the containers of a pod's `spec` need at one time.
 pub fn of_containers(spec: &Value, list: &str) -> Amounts {
     let of = |container: &Value| read(&container["resources"][list]);

@@ -60,8 +60,7 @@ fn missing_features(old: &Value, new: &Value, status: &Value) -> Vec<&'static st
 
 /// What the pod would lack even on its own.
 fn lacking_resources(pod: &Value, node: &Value) -> Vec<String> {
-    let (mut requests, allocatable) = (amounts::of_pod(pod, "requests"), amounts::read(&node["status"]["allocatable"]));
-    amounts::add(&mut requests, amounts::read(&pod["spec"]["overhead"]));
+    let (requests, allocatable) = (amounts::with_overhead(pod), amounts::read(&node["status"]["allocatable"]));
     let lacking = |name: &str, unit: fn(&Quantity) -> i64| {
         let [wanted, there] = [&requests, &allocatable].map(|all| all.get(name).map_or(0, unit));
         (wanted > there).then(|| format!("{name}, requested: {wanted}, allocatable: {there}"))

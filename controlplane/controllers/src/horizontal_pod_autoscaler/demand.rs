@@ -227,9 +227,7 @@ fn request(pod: &Pod, resource: &str, wanted: Option<&str>) -> Result<i64, Strin
     };
     let of_pod = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref());
     if wanted.is_none() && of_pod.is_some_and(|requests| !requests.is_empty()) {
-        let pod = json!({"spec": spec});
-        let mut all = amounts::of_pod(&pod, "requests");
-        amounts::add(&mut all, amounts::read(&pod["spec"]["overhead"]));
+        let all = amounts::with_overhead(&json!({"spec": spec}));
         let missing = || format!("missing pod-level request for {resource} in Pod {name}");
         return all.get(resource).map(Quantity::milli).ok_or_else(missing);
     }

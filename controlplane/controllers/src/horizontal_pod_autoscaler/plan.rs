@@ -39,6 +39,9 @@ pub struct Scale {
     pub pods: Vec<Arc<Pod>>,
 }
 
+/// Why no pods can be named: the reason of the event, that of the condition, and the message of both.
+pub(super) type Refusal = (&'static str, &'static str, String);
+
 /// Type, reason, message.
 pub type Event = (EventType, &'static str, String);
 
@@ -114,8 +117,32 @@ pub fn set_condition(
     }
 }
 
+/// The decision if the target's scale cannot be read.
+pub(super) fn without_scale(autoscaler: &HorizontalPodAutoscaler, error: String, now: Timestamp) -> Decision {
+    let mut status = autoscaler.status.clone().unwrap_or_default();
+    let message = format!("the HPA controller was unable to get the target's current scale: {error}");
+    set_condition(&mut status, ("AbleToScale", false), ("FailedGetScale", &message), now);
+    Decision { replicas: None, status, events: vec![(EventType::Warning, "FailedGetScale", error)] }
+}
+
+/// The decision if the target's selector cannot be used.
+pub(super) fn without_pods(
+    autoscaler: &HorizontalPodAutoscaler,
+    replicas: i32,
+    (event, reason, message): Refusal,
+    history: &mut History,
+    now: Timestamp,
+) -> Decision {
+    let mut decision = begin(autoscaler, replicas, history, now);
+    set_condition(&mut decision.status, ("ScalingActive", false), (reason, &message), now);
+    let reasons = [event, "FailedComputeMetricsReplicas"];
+    decision.events.extend(reasons.map(|reason| (EventType::Warning, reason, message.clone())));
+    decision
+}
+
 /// What is known once the target's scale has been read.
-pub(super) fn undecided(autoscaler: &HorizontalPodAutoscaler, replicas: i32, now: Timestamp) -> Decision {
+fn begin(autoscaler: &HorizontalPodAutoscaler, replicas: i32, history: &mut History, now: Timestamp) -> Decision {
+    history.begin(replicas, now);
     let mut decision = Decision { status: status(autoscaler, replicas), ..Decision::default() };
     let got = ("SucceededGetScale", "the HPA controller was able to get the target's current scale");
     set_condition(&mut decision.status, ("AbleToScale", true), got, now);
@@ -131,8 +158,7 @@ pub fn plan(
     now: Timestamp,
 ) -> Decision {
     let (current, range) = (scale.replicas, range(autoscaler));
-    let mut decision = undecided(autoscaler, current, now);
-    history.begin(current, now);
+    let mut decision = begin(autoscaler, current, history, now);
     if !needs_metrics(autoscaler, current) {
         if current == 0 {
             let disabled = ("ScalingDisabled", "scaling is disabled since the replica count of the target is zero");

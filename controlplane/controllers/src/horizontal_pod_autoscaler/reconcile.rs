@@ -6,15 +6,18 @@ use std::{
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use k8s_openapi::api::{
-    autoscaling::{
-        v1::{Scale as ApiScale, ScaleSpec},
-        v2::{HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec, HorizontalPodAutoscalerStatus},
+use k8s_openapi::{
+    api::{
+        autoscaling::{
+            v1::{Scale as ApiScale, ScaleSpec},
+            v2::{HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec, HorizontalPodAutoscalerStatus},
+        },
+        core::v1::Pod,
     },
-    core::v1::Pod,
+    jiff::Timestamp,
 };
 use keelstone_client::{
-    split_key, Client, ClientError, ClientResult, DynamicApi, EventRecorder, EventType, Object, ObjectRef, Store,
+    split_key, Client, ClientError, ClientResult, DynamicApi, EventRecorder, Object, ObjectRef, Store,
 };
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::{
@@ -25,7 +28,7 @@ use tokio::time::Instant;
 use super::{
     ask,
     pace::History,
-    plan::{self, Decision, Scale},
+    plan::{self, Decision, Refusal, Scale},
 };
 use crate::{
     common::{clock, discovery, selector},
@@ -44,7 +47,7 @@ pub struct HorizontalPodAutoscalers {
 }
 
 /// The controller's memory of an autoscaler.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct AutoscalerState {
     history: History,
     /// The selector of the pods that it scales.
@@ -52,9 +55,6 @@ struct AutoscalerState {
     /// When the autoscaler was last reconciled, and its spec then.
     reconciled: Option<(Instant, HorizontalPodAutoscalerSpec)>,
 }
-
-/// Why no pods can be named: the reason of the event, that of the condition, and the message of both.
-type Refusal = (&'static str, &'static str, String);
 
 impl HorizontalPodAutoscalers {
     pub(super) fn new(client: &Client, autoscalers: Store<HorizontalPodAutoscaler>, pods: Store<Pod>) -> Self {
@@ -133,70 +133,62 @@ impl HorizontalPodAutoscalers {
 
     /// Scales the target if necessary. The caller writes the resulting status and events.
     pub(super) async fn decide(&self, key: &str, autoscaler: &mut HorizontalPodAutoscaler) -> Decision {
-        let env = self.client.env();
+        let now = || clock::now(self.client.env());
         let (api, target) = match self.scale_of(autoscaler).await {
             Ok(found) => found,
-            Err(error) => {
-                let mut decision = Decision {
-                    status: autoscaler.status.clone().unwrap_or_default(),
-                    events: vec![(EventType::Warning, "FailedGetScale", error.clone())],
-                    ..Decision::default()
-                };
-                let message = format!("the HPA controller was unable to get the target's current scale: {error}");
-                let reason = ("FailedGetScale", message.as_str());
-                plan::set_condition(&mut decision.status, ("AbleToScale", false), reason, clock::now(env));
-                return decision;
-            }
+            Err(error) => return plan::without_scale(autoscaler, error, now()),
         };
         let replicas = target.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(0);
         let status = target.status.clone().unwrap_or_default();
         let mut scale = Scale { replicas, status_replicas: status.replicas, pods: Vec::new() };
         let mut measured = Vec::new();
         if plan::needs_metrics(autoscaler, replicas) {
-            let selector = match self.pods_of(key, status.selector.as_deref().unwrap_or_default()) {
-                Ok((selector, pods)) => {
-                    scale.pods = pods;
-                    selector
-                }
-                Err((event, reason, message)) => {
-                    self.states().entry(key.to_owned()).or_default().history.begin(replicas, clock::now(env));
-                    let mut decision = plan::undecided(autoscaler, replicas, clock::now(env));
-                    let said = (reason, message.as_str());
-                    plan::set_condition(&mut decision.status, ("ScalingActive", false), said, clock::now(env));
-                    let reasons = [event, "FailedComputeMetricsReplicas"];
-                    decision.events.extend(reasons.map(|reason| (EventType::Warning, reason, message.clone())));
-                    return decision;
+            let selector;
+            (selector, scale.pods) = match self.pods_of(key, status.selector.as_deref().unwrap_or_default()) {
+                Ok(found) => found,
+                Err(why) => {
+                    return self.with_history(key, |past| plan::without_pods(autoscaler, replicas, why, past, now()))
                 }
             };
             let metrics = autoscaler.spec.metrics.iter().flatten();
             let namespace = autoscaler.namespace();
             measured = join_all(metrics.map(|metric| ask::measure(&self.client, namespace, &selector, metric))).await;
         }
-        let now = clock::now(env);
-        let mut history = self.states().get(key).map(|states| states.history.clone()).unwrap_or_default();
-        let mut decision = plan::plan(autoscaler, &scale, &measured, &mut history, now);
-        if let Some((to, _)) = decision.replicas {
-            let set = async {
-                // A workload that is at zero without this condition counts as paused, and would never be scaled up again.
-                if to == 0 {
-                    let mut status = autoscaler.status.clone().unwrap_or_default();
-                    plan::set_scaled_to_zero(&mut status, true, now);
-                    self.write_status(autoscaler, status).await?;
-                }
-                rescale(&api, target, to).await
-            };
-            let set = set.await;
-            if to == 0 && set.as_ref().is_err_and(ClientError::is_outcome_unknown) {
-                plan::set_scaled_to_zero(&mut decision.status, true, now);
-            }
-            let set = set.map_err(|error| error.to_string());
-            plan::finish(autoscaler, &mut decision, replicas, &set, now);
-            if set.is_ok() {
-                history.scaled(replicas, to, now);
-            }
+        let now = now();
+        let mut decision = self.with_history(key, |past| plan::plan(autoscaler, &scale, &measured, past, now));
+        let Some((to, _)) = decision.replicas else { return decision };
+        let outcome = match to {
+            0 => self.scale_to_zero(autoscaler, (&api, target), &mut decision.status, now).await,
+            _ => rescale(&api, target, to).await,
+        };
+        if outcome.is_ok() {
+            self.with_history(key, |past| past.scaled(replicas, to, now));
         }
-        self.states().entry(key.to_owned()).or_default().history = history;
+        plan::finish(autoscaler, &mut decision, replicas, &outcome.map_err(|error| error.to_string()), now);
         decision
+    }
+
+    fn with_history<T>(&self, key: &str, change: impl FnOnce(&mut History) -> T) -> T {
+        change(&mut self.states().entry(key.to_owned()).or_default().history)
+    }
+
+    /// A workload at zero without the condition `ScaledToZero` counts as paused, and would never be scaled up again. So the
+    /// condition is written first, and stays in the `next` status if the scaling may have happened.
+    async fn scale_to_zero(
+        &self,
+        autoscaler: &mut HorizontalPodAutoscaler,
+        (api, target): (&DynamicApi, ApiScale),
+        next: &mut HorizontalPodAutoscalerStatus,
+        now: Timestamp,
+    ) -> ClientResult<()> {
+        let mut status = autoscaler.status.clone().unwrap_or_default();
+        plan::set_scaled_to_zero(&mut status, true, now);
+        self.write_status(autoscaler, status).await?;
+        let outcome = rescale(api, target, 0).await;
+        if outcome.as_ref().is_err_and(ClientError::is_outcome_unknown) {
+            plan::set_scaled_to_zero(next, true, now);
+        }
+        outcome
     }
 }
 
