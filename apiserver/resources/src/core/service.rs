@@ -74,7 +74,7 @@ pub(super) fn join_cluster_ips(spec: &mut Value) {
     let first = items(spec, "clusterIPs").first().and_then(Value::as_str).unwrap_or("").to_owned();
     if single.is_empty() && !first.is_empty() && !has(spec, "clusterIP") {
         set(spec, "clusterIP", first);
-    } else if !single.is_empty() && first.is_empty() {
+    } else if !single.is_empty() && is_empty(spec, "clusterIPs") {
         set(spec, "clusterIPs", json!([single]));
     }
 }

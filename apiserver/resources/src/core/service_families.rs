@@ -7,7 +7,7 @@ use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
 
 use super::service::{is_unmanaged, join_cluster_ips};
-use super::service_validation::check_family_names;
+use super::service_validation::check_families;
 use crate::check;
 use crate::json::{at, copy, default_if_zero, is_empty, items, set, text};
 
@@ -25,23 +25,25 @@ const LISTS: [(&str, &str, &str); 2] =
 /// ExternalName. Returns what cannot be had.
 pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) -> Causes {
     let mut causes = Causes::new();
-    check_family_names(spec, &mut causes);
+    if let Some(old) = old {
+        let is_same = |spec: &Value, keys: &[&str]| keys.iter().all(|key| at(spec, key) == at(old, key));
+        let repeats_preference = text(spec, POLICY) == PREFER && is_same(spec, &[POLICY, FAMILIES]);
+        carry_over(spec, old, has_ipv6);
+        // A Service that keeps its type stays as it is when the cluster gains or loses a family. A headless one may have
+        // a family that the cluster never had, so it stays only if the update repeats its own.
+        let may_stay = repeats_preference || !is_headless(old);
+        if may_stay && is_same(spec, &[POLICY, FAMILIES, "clusterIP", ADDRESSES, "type"]) {
+            return causes;
+        }
+    }
+    join_cluster_ips(spec);
+    check_families(spec, &mut causes);
     if !causes.is_empty() {
         return causes;
     }
     if let Some(old) = old {
-        let is_same = |spec: &Value, keys: &[&str]| keys.iter().all(|key| at(spec, key) == at(old, key));
-        let repeats_preference = text(spec, POLICY) == PREFER && is_same(spec, &[POLICY, FAMILIES]);
-        carry_over(spec, old);
-        // A Service that keeps its type stays as it is when the cluster gains or loses a family. An unmanaged one does not
-        // depend on the cluster's families, so it stays only if the update repeats its own.
-        let may_stay = repeats_preference || !(is_unmanaged(spec) || is_unmanaged(old));
-        if may_stay && is_same(spec, &[POLICY, FAMILIES, ADDRESSES, "type"]) {
-            return causes;
-        }
         release_second(spec, old, &mut causes);
     }
-    join_cluster_ips(spec);
     let is_unmanaged = is_unmanaged(spec);
     default_if_zero(spec, POLICY, if is_unmanaged { REQUIRE } else { SINGLE });
     let served: &[&str] = if has_ipv6 || is_unmanaged { &["IPv4", "IPv6"] } else { &["IPv4"] };
@@ -57,18 +59,22 @@ pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) ->
     causes
 }
 
+fn is_headless(spec: &Value) -> bool {
+    text(spec, "clusterIP") == "None"
+}
+
 /// An update keeps the fields that it leaves out. A client that knows only `clusterIP` changes the list with it.
-fn carry_over(spec: &mut Value, old: &Value) {
-    // Such a Service's families were chosen for the kind of Service that it was.
-    let keys = match is_unmanaged(old) && !is_empty(spec, "selector") {
-        true if text(old, POLICY) == REQUIRE => &["clusterIP"][..],
-        true => &["clusterIP", POLICY],
-        false => &["clusterIP", POLICY, FAMILIES],
+fn carry_over(spec: &mut Value, old: &Value, has_ipv6: bool) {
+    let is_kept = |key: &&str| match *key {
+        // This default of an unmanaged Service would be refused with a selector.
+        POLICY => has_ipv6 || !(is_unmanaged(old) && text(old, POLICY) == REQUIRE && !is_empty(spec, "selector")),
+        // No address ties a headless Service to its families, so it gets the default ones.
+        FAMILIES => !is_headless(old),
+        _ => true,
     };
-    for key in keys.iter().chain(&[ADDRESSES]) {
-        if is_empty(spec, key) {
-            copy(spec, old, key);
-        }
+    let keys = ["clusterIP", ADDRESSES, POLICY, FAMILIES].into_iter().filter(is_kept);
+    for key in keys.filter(|key| is_empty(spec, key)).collect::<Vec<_>>() {
+        copy(spec, old, key);
     }
     if at(spec, "clusterIP") != at(old, "clusterIP") && at(spec, ADDRESSES) == at(old, ADDRESSES) {
         set(spec, ADDRESSES, json!([at(spec, "clusterIP")]));
@@ -115,32 +121,14 @@ fn named_families(spec: &Value, served: &[&str], causes: &mut Causes) -> Vec<Val
             "not configured on this cluster",
         );
     }
-    let all = at(spec, ADDRESSES);
-    // A third address is one too many, whatever follows.
-    for (index, address) in items(spec, ADDRESSES).iter().enumerate().take(3) {
-        let (path, written) = (format!("spec.clusterIPs[{index}]"), address.as_str().unwrap_or_default());
-        let family = match written.parse() {
-            Ok(IpAddr::V4(_)) => "IPv4",
-            Ok(IpAddr::V6(_)) => "IPv6",
-            Err(_) if index == 0 && written == "None" => break,
-            Err(_) => {
-                check::ip(causes, &path, written);
-                break;
-            }
-        };
-        match families.get(index).and_then(Value::as_str) {
-            Some(named) if named == family => {}
-            Some(named) => check::invalid(
-                causes,
-                &path,
-                address,
-                &format!("expected an {named} value as indicated by `ipFamilies[{index}]`"),
-            ),
-            None if families.iter().any(|named| named == family) => {
-                check::invalid(causes, "spec.clusterIPs", all, "may specify no more than one IP for each IP family");
-            }
-            None if served.contains(&family) => families.push(json!(family)),
-            None => check::invalid(causes, &path, all, &format!("{family} is not configured on this cluster")),
+    let addresses = items(spec, ADDRESSES).iter().filter_map(|address| address.as_str()?.parse::<IpAddr>().ok());
+    for (index, address) in addresses.enumerate().skip(families.len()) {
+        let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+        if served.contains(&family) {
+            families.push(json!(family));
+        } else {
+            let why = format!("{family} is not configured on this cluster");
+            check::invalid(causes, &format!("spec.clusterIPs[{index}]"), at(spec, ADDRESSES), &why);
         }
     }
     families

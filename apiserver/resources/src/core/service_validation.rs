@@ -149,11 +149,16 @@ fn check_addresses(object: &Value, kind: &str, causes: &mut Causes) {
         }
         return;
     }
-    check_family_names(at(object, "spec"), causes);
-    check_cluster_ips(object, causes);
+    check_families(at(object, "spec"), causes);
 }
 
-pub(super) fn check_family_names(spec: &Value, causes: &mut Causes) {
+/// The policy, the families and an address of each, without regard to the cluster.
+pub(super) fn check_families(spec: &Value, causes: &mut Causes) {
+    check_family_names(spec, causes);
+    check_cluster_ips(spec, causes);
+}
+
+fn check_family_names(spec: &Value, causes: &mut Causes) {
     if has(spec, "ipFamilyPolicy") {
         let policies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
         check::one_of(causes, "spec.ipFamilyPolicy", text(spec, "ipFamilyPolicy"), &policies);
@@ -169,10 +174,10 @@ pub(super) fn check_family_names(spec: &Value, causes: &mut Causes) {
 }
 
 /// One address of each family, in the order of `ipFamilies`; or `None`.
-fn check_cluster_ips(object: &Value, causes: &mut Causes) {
-    let (path, list) = ("spec.clusterIPs", at(object, "spec.clusterIPs"));
-    let addresses: Vec<&str> = items(object, path).iter().map(|ip| ip.as_str().unwrap_or("")).collect();
-    match (text(object, "spec.clusterIP"), addresses.first()) {
+fn check_cluster_ips(spec: &Value, causes: &mut Causes) {
+    let (path, list) = ("spec.clusterIPs", at(spec, "clusterIPs"));
+    let addresses: Vec<&str> = items(spec, "clusterIPs").iter().map(|ip| ip.as_str().unwrap_or("")).collect();
+    match (text(spec, "clusterIP"), addresses.first()) {
         ("", Some(_)) => check::invalid(causes, path, list, "must be empty when `clusterIP` is not specified"),
         (single, Some(first)) if single != *first => {
             check::invalid(causes, path, list, "first value must match `clusterIP`")
@@ -193,7 +198,7 @@ fn check_cluster_ips(object: &Value, causes: &mut Causes) {
     if matches!(parsed[..], [first, second] if first.is_ipv4() == second.is_ipv4()) {
         check::invalid(causes, path, list, "may specify no more than one IP for each IP family");
     }
-    for (index, (ip, family)) in parsed.iter().zip(items(object, "spec.ipFamilies")).enumerate() {
+    for (index, (ip, family)) in parsed.iter().zip(items(spec, "ipFamilies")).enumerate() {
         let other = if ip.is_ipv4() { "IPv6" } else { "IPv4" };
         if family == other {
             let detail = format!("expected an {other} value as indicated by `ipFamilies[{index}]`");
