@@ -14,6 +14,9 @@ static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported val
 /// Go shows the fields of its own types.
 static SHOWN: LazyLock<Regex> =
     LazyLock::new(|| pattern_of(r#"(?s)Invalid value: (\{.*\}|\[.*\]|null|"(\{|map\[).*[}\]]"): "#));
+/// The reasons that a TokenReview gives for a token whose account or bound object is gone.
+static REVOKED: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r#"(service account token has been invalidated|\w[\w ]* UID \(|serviceaccounts ").*"#));
 
 /// A place in which two responses differ.
 #[non_exhaustive]
@@ -122,6 +125,9 @@ fn plain(answer: &Answer) -> Value {
     }
     headers.sort_by_key(Value::to_string);
     plain["headers"] = headers.into();
+    if let Some(Value::String(error)) = plain.pointer_mut("/body/status/error") {
+        *error = REVOKED.replace(error, "<revoked>").into_owned();
+    }
     plain
 }
 

@@ -30,6 +30,8 @@ use regex::Regex;
 /// Every port is free in the new network.
 const OUR_PORTS: [u16; 3] = [6443, 2379, 2380];
 const THEIR_PORTS: [u16; 3] = [7443, 3379, 3380];
+/// `plain.rs` masks the addresses of both ranges.
+const DUAL_STACK: &str = "--service-cluster-ip-range=10.96.0.0/16,fd00:96::/112";
 /// With its default rate limit, kube-controller-manager would pause while many programs run, and seem to be at rest.
 /// Only with the gate does it exit in a way that writes its coverage.
 const THEIR_CONTROLLER_FLAGS: [&str; 5] = [
@@ -77,6 +79,9 @@ struct Arguments {
     /// Run only the programs of these kinds, or for `requests` of these topics. The custom kinds are `Thing` and `ChangingThing`
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
+    /// For `api`, `admission` and `requests`: give Services an IPv6 range too
+    #[arg(long)]
+    dual_stack: bool,
     /// For `controllers` and `node`: overlook the differences whose places match, to see those behind them
     #[arg(long, value_name = "REGEX")]
     ignore: Option<Regex>,
@@ -117,6 +122,9 @@ fn main() -> ExitCode {
     let outcome = match arguments.level {
         Level::Admission | Level::Node if !arguments.kinds.is_empty() => {
             Err(Failure::impossible("--kinds does not work for the levels `admission` and `node`: remove it"))
+        }
+        Level::Controllers | Level::Node if arguments.dual_stack => {
+            Err(Failure::impossible("--dual-stack does not work for the levels `controllers` and `node`: remove it"))
         }
         Level::Api | Level::Admission | Level::Requests => {
             isolation::leave_network().and_then(|()| block_on(compare_apis(arguments)))
@@ -184,9 +192,10 @@ async fn compare_nodes(arguments: &Arguments, directory: &Path) -> Outcome<()> {
 /// Keelstone's API server, and kube-apiserver.
 async fn start_servers(arguments: &Arguments) -> Outcome<(Disposable, Disposable)> {
     println!("starting both servers");
+    let flags = Vec::from_iter(arguments.dual_stack.then(|| DUAL_STACK.to_owned()));
     Ok(tokio::try_join!(
-        Disposable::start_keelstone(&arguments.keelstone, &arguments.etcd, OUR_PORTS),
-        Disposable::start(&arguments.kube_apiserver, &arguments.etcd, THEIR_PORTS, &[]),
+        Disposable::start_keelstone(&arguments.keelstone, &arguments.etcd, OUR_PORTS, &flags),
+        Disposable::start(&arguments.kube_apiserver, &arguments.etcd, THEIR_PORTS, &flags),
     )?)
 }
 

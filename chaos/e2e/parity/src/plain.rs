@@ -24,7 +24,7 @@ static RULES: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
         (r"in record \(\d+\)", "in record (<version>)"),
         (r":3[0-2]\d{3}/", ":<port>/"),
         (r"(\b\d\d?|^1[01]\d|^[2-9]m[1-9]\d?)s$", "<age>"),
-        (r"^(10\.96\.\d+\.\d+|[\d.]+:\d+)$", "<address>"),
+        (r"^(10\.96\.\d+\.\d+|fd00:96::\w*|[\d.]+:\d+)$", "<address>"),
     ]
     .map(|(pattern, plain)| (pattern_of(pattern), plain))
 });

@@ -82,7 +82,7 @@ pub struct Servers {
 
 impl Servers {
     /// Starts both on three free `ports` and returns at once. Their data and logs are in `directory`, which may be that
-    /// of an earlier start. `pki` is as for [`server_flags`], and `flags` are added to those.
+    /// of an earlier start. `pki` is as for [`server_flags`], and `flags` add to those or replace them.
     ///
     /// # Errors
     /// A program is missing, or `directory` is not writable.
@@ -113,6 +113,8 @@ impl Servers {
         store.extend_from_slice(store_flags);
         let mut server = server_flags(LOOPBACK, &[client_url], pki);
         server.extend([format!("--bind-address={LOOPBACK}"), format!("--secure-port={port}")]);
+        let name = |flag: &String| flag.split('=').next().map(str::to_owned);
+        server.retain(|own| flags.iter().all(|flag| name(flag) != name(own)));
         server.extend_from_slice(flags);
         Ok(Self {
             etcd: Process::start(etcd, &store, directory.join("etcd.log"))?,
@@ -154,7 +156,7 @@ impl Disposable {
     ///
     /// # Errors
     /// As [`Disposable::start`].
-    pub async fn start_keelstone(keelstone: &Path, etcd: &Path, ports: [u16; 3]) -> Outcome<Self> {
+    pub async fn start_keelstone(keelstone: &Path, etcd: &Path, ports: [u16; 3], flags: &[String]) -> Outcome<Self> {
         let directory = tempfile::tempdir()?;
         let link = directory.path().join("kube-apiserver");
         std::os::unix::fs::symlink(std::path::absolute(keelstone)?, &link)?;
@@ -164,7 +166,8 @@ impl Disposable {
             -subj /CN=keelstone/O=system:masters -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
         shell(&request.split(' ').chain(["-keyout", &key, "-out", &certificate]).collect::<Vec<_>>())?;
         // Keelstone's controller manager needs a client certificate, and uses the server's own.
-        Self::launch(directory, &link, etcd, ports, &[format!("--client-ca-file={certificate}")]).await
+        Self::launch(directory, &link, etcd, ports, &[&[format!("--client-ca-file={certificate}")], flags].concat())
+            .await
     }
 
     async fn launch(

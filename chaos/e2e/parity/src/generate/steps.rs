@@ -312,7 +312,9 @@ impl<'a> Steps<'a> {
             let value = values.pointer(path).or(known.pointer(path))?;
             Some(match steps.pick(&["add", "add", "replace", "replace", "remove", "remove", "test", "move", "copy"]) {
                 operation @ ("move" | "copy") => {
-                    json!({"op": operation, "from": paths.choose(&mut steps.random)?, "path": path})
+                    // The servers' versions differ, and are masked only in their own field.
+                    let from = paths.choose(&mut steps.random).filter(|from| *from != "/metadata/resourceVersion")?;
+                    json!({"op": operation, "from": from, "path": path})
                 }
                 "remove" => json!({"op": "remove", "path": path}),
                 operation => json!({"op": operation, "path": path, "value": value}),

@@ -151,9 +151,12 @@ impl Mismatch<'_> {
         };
         let lacks_key = ["].name: Required", "] in body must be of type object"];
         self.codes == (200, 422)
-            && is_custom(self.ours)
             && lacks_key.iter().any(|words| text(&self.theirs["message"]).contains(words))
-            && all_causes(self.theirs, is_kept)
+            && match meta::kind(self.ours) {
+                // It writes no list.
+                "Scale" => all_causes(self.theirs, |cause| text(&cause["field"]).contains('[')),
+                _ => is_custom(self.ours) && all_causes(self.theirs, is_kept),
+            }
     }
 
     pub(super) fn scales_unowned_replicas(&self) -> bool {

@@ -259,3 +259,24 @@ fn only_an_empty_lifecycle_may_be_refused_by_kubernetes_alone() {
     };
     assert!(is_excused(json!({})) && !is_excused(json!({"preStop": {"sleep": {"seconds": 1}}})));
 }
+
+#[test]
+fn a_scale_may_pass_a_stored_item_without_a_key_but_not_its_own_fault() {
+    let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": {"replicas": 4}});
+    let is_excused = |fields: &[&str]| {
+        let causes: Vec<_> = fields.iter().map(|field| json!({"field": field})).collect();
+        let refusal = json!({"code": 422, "message": "spec.a[0].name: Required", "details": {"causes": causes}});
+        is_intended("scale", &scale, &scale, &refusal)
+    };
+    assert!(is_excused(&["spec.a[0].name"]) && !is_excused(&["spec.a[0].name", "spec.replicas"]));
+}
+
+#[test]
+fn any_reason_for_a_revoked_token_is_alike_but_no_other_error() {
+    let review =
+        |error: &str| Answer { code: 201, headers: Vec::new(), body: vec![json!({"status": {"error": error}})] };
+    let ours = review("[invalid bearer token, service account token has been invalidated: pods \"a\" does not exist]");
+    let is_alike = |error| alike::differences(&ours, &review(error)).is_empty();
+    assert!(is_alike("[invalid bearer token, pod UID (1) does not match service account pod ref claim (2)]"));
+    assert!(!is_alike("[invalid bearer token, service account token has expired]"));
+}

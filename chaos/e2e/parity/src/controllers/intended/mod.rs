@@ -29,6 +29,7 @@ const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just sc
 const RESUMED: &str = "A resumed Deployment is `Progressing` as soon as it creates a ReplicaSet.";
 const LATE: &str =
     "A deletion in the foreground also deletes the dependents that are added while it waits, or form a cycle.";
+const UNBLOCKED: &str = "A deletion in the foreground always reaches the dependents that do not block it.";
 const ADOPTED: &str =
     "A DaemonSet replaces adopted pods that have another template but the same `pod-template-generation`.";
 const REGROWN: &str =
@@ -40,7 +41,7 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 19] = [
+pub const INTENDED: [&str; 20] = [
     HASHES,
     MESSAGES,
     TAINTS,
@@ -53,6 +54,7 @@ pub const INTENDED: [&str; 19] = [
     PAUSED,
     RESUMED,
     LATE,
+    UNBLOCKED,
     ADOPTED,
     REGROWN,
     REBOUND,
@@ -124,6 +126,8 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         Some(RESUMED)
     } else if has_missed_dependent(program, theirs) && all(is_further_deleted) {
         Some(LATE)
+    } else if differences.iter().all(|one| is_further_deleted(one) && was_passed_over(program, theirs, one)) {
+        Some(UNBLOCKED)
     } else if changes_volume(program)
         && all(|one| one.at.ends_with("/Unused") && one.ours.is_some() && one.theirs.is_some())
     {
@@ -169,6 +173,21 @@ fn has_missed_dependent(program: &Program, theirs: &State) -> bool {
         }
         _ => false,
     })
+}
+
+/// The case of [`UNBLOCKED`]: Kubernetes has ended the deletion of the dependents, and the Secret that differs is still one.
+fn was_passed_over(program: &Program, theirs: &State, one: &Difference) -> bool {
+    let name = meta::name(&program.workload);
+    let has_ended =
+        |owner: &Value| meta::name(owner) == name && !meta::finalizers(owner).contains(&"foregroundDeletion");
+    let is_unblocking = |owner: &Value| owner["name"] == name && owner["blockOwnerDeletion"] != true;
+    let is_dependent = |secret: &Value| {
+        one.at.split('/').nth(1) == Some(&format!("Secret {}", meta::name(secret)))
+            && meta::owner_references(secret).iter().any(is_unblocking)
+    };
+    matches!(program.steps.last(), Some(Step::Delete(Dependents::Foreground)))
+        && theirs.objects("Secret").any(has_ended)
+        && theirs.objects("Secret").any(is_dependent)
 }
 
 impl State {

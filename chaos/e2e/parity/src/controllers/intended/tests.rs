@@ -150,3 +150,17 @@ fn mirrored_slices_may_differ_only_if_kubernetes_lacks_a_family() {
     let cases = [("fd00::1", "IPv4"), ("fd00::1", "IPv6"), ("10.0.0.2", "IPv4")];
     assert_eq!(cases.map(explained), [Some(FAMILIES), None, None]);
 }
+
+#[test]
+fn only_a_dependent_that_does_not_block_may_be_passed_over() {
+    let explained = |blocks: bool, at: &str| {
+        let workload = json!({"kind": "Secret", "metadata": {"name": "w"}});
+        let owners = json!([{"name": "w", "blockOwnerDeletion": blocks}]);
+        let dependent = json!({"metadata": {"name": "b", "ownerReferences": owners}});
+        let theirs = state(&[("Secret", workload.clone()), ("Secret", dependent)]);
+        let program = Program { workload, steps: vec![Step::Delete(Dependents::Foreground)], ..generate::program(1) };
+        explain(&program, &theirs, &[Difference { at: at.into(), ours: None, theirs: Some(true.into()) }])
+    };
+    assert_eq!(explained(false, "/Secret b/0/metadata/owners"), Some(UNBLOCKED));
+    assert_eq!([explained(true, "/Secret b"), explained(false, "/Secret w")], [None, None]);
+}

@@ -51,7 +51,7 @@ struct Request {
     body: Value,
 }
 
-static TOPICS: LazyLock<[Topic; 8]> = LazyLock::new(|| {
+static TOPICS: LazyLock<[Topic; 12]> = LazyLock::new(|| {
     [
         include_str!("options.yaml"),
         include_str!("http.yaml"),
@@ -61,6 +61,10 @@ static TOPICS: LazyLock<[Topic; 8]> = LazyLock::new(|| {
         include_str!("lists.yaml"),
         include_str!("spellings.yaml"),
         include_str!("expressions.yaml"),
+        include_str!("services.yaml"),
+        include_str!("signers.yaml"),
+        include_str!("cluster-roles.yaml"),
+        include_str!("tokens.yaml"),
     ]
     .map(catalog)
 });
@@ -133,7 +137,7 @@ mod tests {
             }
         }
         let mut titles = BTreeSet::new();
-        for seed in 0..80 {
+        for seed in 0..120 {
             let made = program(seed);
             assert_eq!(made, program(seed));
             let script = made.script("n");
