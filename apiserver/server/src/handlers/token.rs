@@ -41,10 +41,9 @@ impl Call<'_> {
         // A node gets tokens for the pods that are bound to it, and for no others.
         hook.validate(Operation::Create, Some(&request), None).await?;
         let bound = bound?;
-        let node = bound.as_ref().and_then(|pod| pod["spec"]["nodeName"].as_str());
-        let node = match node.zip(self.state.registry.get("", "v1", "nodes")) {
-            Some((node, nodes)) => nodes.get("", node, "0").await.ok().as_ref().map(claimed),
-            None => None,
+        let node = match bound.as_ref().and_then(|pod| pod["spec"]["nodeName"].as_str()) {
+            Some(name) if !name.is_empty() => self.node_named(name).await?,
+            _ => None,
         };
         let input = TokenRequestInput {
             service_account: account.kept_value(),
@@ -55,6 +54,19 @@ impl Call<'_> {
         };
         let answer = self.state.authenticator.issuer().answer(&request, &input)?;
         Ok(respond::object(StatusCode::CREATED, &answer, style))
+    }
+
+    /// The cache saves each pod a read by the quorum, but may still lack a new node.
+    async fn node_named(&self, name: &str) -> ApiResult<Option<Value>> {
+        let nodes = self.state.registry.get("", "v1", "nodes").ok_or_else(ApiStatus::no_such_path)?;
+        let found = match nodes.get("", name, "0").await {
+            Err(_) => nodes.get("", name, "").await,
+            cached => cached,
+        };
+        match found {
+            Err(error) if error.is_not_found() => Ok(None),
+            found => Ok(Some(claimed(&found?))),
+        }
     }
 
     async fn bound_object(&self, reference: &Value) -> ApiResult<Option<Value>> {

@@ -111,6 +111,22 @@ async fn an_eviction_respects_a_new_budget() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pods_token_has_the_uid_of_a_new_node() {
+    let (quick, lagging) = masters().await;
+    let (accounts, metadata) = ("/api/v1/namespaces/default/serviceaccounts", json!({"name": "a"}));
+    quick.create(accounts, &json!({"metadata": metadata})).await;
+    let spec = json!({"nodeName": "a", "serviceAccountName": "a", "containers": [{"name": "c", "image": "i"}]});
+    quick.create("/api/v1/namespaces/default/pods", &json!({"metadata": metadata, "spec": spec})).await;
+    let node = quick.json(admin(), "POST", "/api/v1/nodes", &json!({"metadata": metadata})).await.1;
+    let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "a"}}});
+    let issued = lagging.json(admin(), "POST", &format!("{accounts}/a/token"), &request).await.1;
+    let review = json!({"spec": {"token": issued["status"]["token"]}});
+    let review = lagging.json(admin(), "POST", "/apis/authentication.k8s.io/v1/tokenreviews", &review).await.1;
+    let extra = &review["status"]["user"]["extra"];
+    assert_eq!(extra["authentication.kubernetes.io/node-uid"], json!([node["metadata"]["uid"]]), "{review}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_binding_is_checked_against_the_current_role() {
     let (quick, lagging) = masters().await;
     lagging.allow_dev(&["create"]).await;
