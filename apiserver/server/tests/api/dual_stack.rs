@@ -46,6 +46,8 @@ async fn policy_families_and_addresses_follow_each_other() {
             json!({"clusterIP": "None", "selector": {"a": "b"}, "ipFamilyPolicy": "PreferDualStack"}),
             "IPv4 No, IPv6 -.",
         ),
+        ("POST", "u", json!({"clusterIP": "None"}), "IPv4 No, IPv6 -."),
+        ("PUT", "u", json!({"selector": {"a": "b"}}), "IPv4 No, IPv6 -."),
         ("PATCH", "a", both.clone(), "IPv4 10, IPv6 fd."),
         ("PATCH", "b", both.clone(), "IPv6 fd, IPv4 10."),
         ("PUT", "a", json!({}), "IPv4 10, IPv6 fd."),

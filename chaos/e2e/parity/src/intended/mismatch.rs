@@ -258,6 +258,13 @@ impl Mismatch<'_> {
         }
     }
 
+    pub(super) fn forbids_unlisted_secret(&self) -> bool {
+        let theirs = self.internal_error();
+        self.codes.0 == 403
+            && theirs.starts_with("ephemeral container ")
+            && text(&self.ours["message"]).ends_with(theirs)
+    }
+
     /// After a strategic merge patch, Kubernetes omits the keys of maps from the path of an unknown field.
     pub(super) fn names_map_key(&self) -> bool {
         let is_unknown =

@@ -85,6 +85,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
          does not fit its schema."),
     (|m| m.admits_more_of_deletion(),
         "Admission also sees a repeated deletion of a terminating pod, and the name of each object of a deleted collection."),
+    (|m| m.forbids_unlisted_secret(),
+        "An ephemeral container with a Secret that its ServiceAccount may not mount gets a 403, not a 500."),
     (|m| m.names_map_key(), WORDING),
     (|m| m.converts_mistyped_kind(),
         "An apply to `status` drops an embedded object's null `apiVersion` or `kind` in every version."),

@@ -280,3 +280,10 @@ fn any_reason_for_a_revoked_token_is_alike_but_no_other_error() {
     assert!(is_alike("[invalid bearer token, pod UID (1) does not match service account pod ref claim (2)]"));
     assert!(!is_alike("[invalid bearer token, service account token has expired]"));
 }
+
+#[test]
+fn an_ephemeral_container_is_forbidden_only_for_the_same_reason() {
+    let theirs = json!({"code": 500, "message": "ephemeral container e is not allowed"});
+    let is_excused = |message| is_intended("patch", &Value::Null, &json!({"code": 403, "message": message}), &theirs);
+    assert!(is_excused("forbidden: ephemeral container e is not allowed") && !is_excused("forbidden: exceeded quota"));
+}

@@ -51,7 +51,7 @@ struct Request {
     body: Value,
 }
 
-static TOPICS: LazyLock<[Topic; 12]> = LazyLock::new(|| {
+static TOPICS: LazyLock<[Topic; 13]> = LazyLock::new(|| {
     [
         include_str!("options.yaml"),
         include_str!("http.yaml"),
@@ -65,6 +65,7 @@ static TOPICS: LazyLock<[Topic; 12]> = LazyLock::new(|| {
         include_str!("signers.yaml"),
         include_str!("cluster-roles.yaml"),
         include_str!("tokens.yaml"),
+        include_str!("classes.yaml"),
     ]
     .map(catalog)
 });
@@ -137,7 +138,7 @@ mod tests {
             }
         }
         let mut titles = BTreeSet::new();
-        for seed in 0..120 {
+        for seed in 0..130 {
             let made = program(seed);
             assert_eq!(made, program(seed));
             let script = made.script("n");

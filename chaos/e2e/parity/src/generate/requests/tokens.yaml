@@ -5,7 +5,7 @@ words:
   in: ["/api/v1/namespaces/@namespace@"]
   object: ["@in@/serviceaccounts/a", "@in@/secrets/a", "@in@/pods/a", "/api/v1/nodes/@namespace@"]
   # kube-apiserver reads these objects from its caches.
-  pause: ["Pause: 200ms"]
+  pause: ["Pause: 300ms"]
   # kube-apiserver caches a review for 10 s, unless the audiences differ.
   other: ["@digit@@digit@@digit@@digit@@digit@@digit@"]
   digit: ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"]
