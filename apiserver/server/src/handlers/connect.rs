@@ -32,9 +32,9 @@ const PROTOCOL_HEADERS: [HeaderName; 7] = [
 
 impl Call<'_> {
     pub(super) async fn connect(&self) -> ApiResult<Response<Body>> {
-        self.authorize_create().await?;
         let (info, query) = (&self.context.info, &self.context.query);
-        let mut options = if info.subresource == "portforward" { ports(query) } else { streams(query) };
+        let mut options = if info.subresource == "portforward" { ports(query)? } else { streams(query) };
+        self.authorize_create().await?;
         self.admit_connection(&mut options).await?;
         let pod = self.store.get(self.namespace(), self.name(), "").await?;
         let pod = pod.value();
@@ -106,14 +106,13 @@ fn streams(query: &Query) -> Value {
 }
 
 /// PodPortForwardOptions. A parameter may have several ports.
-fn ports(query: &Query) -> Value {
-    let ports = query.all("ports").flat_map(|ports| ports.split(','));
-    let ports: Vec<u16> = ports.filter_map(|port| port.trim().parse().ok()).collect();
-    if ports.is_empty() {
-        json!({})
-    } else {
-        json!({"ports": ports})
-    }
+fn ports(query: &Query) -> ApiResult<Value> {
+    let number = |port: &str| {
+        port.parse().map_err(|_| ApiStatus::bad_request(format!("ports: {port:?} is not a number from 0 to 65535")))
+    };
+    let ports: Vec<u16> =
+        query.all("ports").flat_map(|ports| ports.split(',')).map(number).collect::<ApiResult<_>>()?;
+    Ok(if ports.is_empty() { json!({}) } else { json!({"ports": ports}) })
 }
 
 /// The options in the agent's words.
@@ -136,7 +135,8 @@ mod tests {
             Query::parse("command=sh&command=-c&command=a+%26%26+b&stdin=true&stdout=1&stderr=false&container=c");
         assert_eq!(agent_query(&streams(&query)), "input=1&output=1&command=sh&command=-c&command=a%20%26%26%20b");
         assert_eq!(streams(&query)["container"], "c");
-        assert_eq!(agent_query(&ports(&Query::parse("ports=80&ports=443,8080"))), "port=80&port=443&port=8080");
-        assert_eq!(agent_query(&ports(&Query::default())), "");
+        let forwarded = |query| ports(&Query::parse(query)).ok().map(|options| agent_query(&options));
+        assert_eq!(forwarded("ports=80&ports=443,8080").unwrap(), "port=80&port=443&port=8080");
+        assert_eq!(["", "ports=80,x", "ports=65536"].map(forwarded), [Some(String::new()), None, None]);
     }
 }

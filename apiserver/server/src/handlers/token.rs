@@ -42,7 +42,7 @@ impl Call<'_> {
         hook.validate(Operation::Create, Some(&request), None).await?;
         let bound = bound?;
         let node = match bound.as_ref().and_then(|pod| pod["spec"]["nodeName"].as_str()) {
-            Some(name) if !name.is_empty() => self.node_named(name).await?,
+            Some(name) if !name.is_empty() => Some(self.node_named(name).await?),
             _ => None,
         };
         let input = TokenRequestInput {
@@ -56,16 +56,16 @@ impl Call<'_> {
         Ok(respond::object(StatusCode::CREATED, &answer, style))
     }
 
-    /// The cache saves each pod a read by the quorum, but may still lack a new node.
-    async fn node_named(&self, name: &str) -> ApiResult<Option<Value>> {
+    /// The cache saves each pod a read by the quorum, but may still lack a new node. A missing node has only its name.
+    async fn node_named(&self, name: &str) -> ApiResult<Value> {
         let nodes = self.state.registry.get("", "v1", "nodes").ok_or_else(ApiStatus::no_such_path)?;
         let found = match nodes.get("", name, "0").await {
             Err(_) => nodes.get("", name, "").await,
             cached => cached,
         };
         match found {
-            Err(error) if error.is_not_found() => Ok(None),
-            found => Ok(Some(claimed(&found?))),
+            Err(error) if error.is_not_found() => Ok(json!({"metadata": {"name": name}})),
+            found => Ok(claimed(&found?)),
         }
     }
 
