@@ -358,8 +358,9 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/columnDefinitions", "/body/rows"])
     }
 
-    pub(super) fn is_malformed_conflict(&self) -> bool {
-        self.codes == (400, 409)
+    pub(super) fn is_malformed_apply(&self) -> bool {
+        let is_discarded = self.step.title == "apply status" && value("", &self.theirs["status"]).is_none();
+        (self.codes == (400, 409) || self.codes == (400, 200) && is_discarded)
             && FOUND_AFTER_CONFLICTS.iter().any(|words| text(&self.ours["message"]).contains(words))
     }
 

@@ -111,7 +111,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.checks_port_in_dry_run(), "A dry run also refuses a node port that is out of range."),
     (|m| m.corrects_table(),
         "A table of CSIStorageCapacities shows their classes and capacities, and one of IPAddresses has no extra cell."),
-    (|m| m.is_malformed_conflict(), "An apply that is malformed and also conflicts gets a 400, not a 409."),
+    (|m| m.is_malformed_apply(),
+        "A malformed apply gets a 400, even if it also conflicts or its malformed part would be discarded."),
 ];
 
 /// All that the comparison accepts.

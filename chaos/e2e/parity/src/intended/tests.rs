@@ -287,3 +287,10 @@ fn an_ephemeral_container_is_forbidden_only_for_the_same_reason() {
     let is_excused = |message| is_intended("patch", &Value::Null, &json!({"code": 403, "message": message}), &theirs);
     assert!(is_excused("forbidden: ephemeral container e is not allowed") && !is_excused("forbidden: exceeded quota"));
 }
+
+#[test]
+fn a_malformed_status_may_be_refused_only_if_kubernetes_discards_it() {
+    let ours = json!({"code": 400, "message": "cannot unmarshal number into Go struct field"});
+    let is_excused = |status| is_intended("apply status", &Value::Null, &ours, &json!({"kind": "K", "status": status}));
+    assert!(is_excused(json!({})) && !is_excused(json!({"phase": "Bound"})));
+}
