@@ -201,7 +201,12 @@ lint-python:
 	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,etcd,guide,monitoring} sim-tests/xtask/dist
 
 lint-shell: deps-test
-	shellcheck --external-sources $(SCRIPTS)/package $$(grep -rlE '^#(!.*sh$$| shellcheck shell)' sim-tests/xtask/dist chaos/e2e/dist)
+	shellcheck --external-sources $(SCRIPTS)/{lint-go,package} $$(grep -rlE '^#(!.*sh$$| shellcheck shell)' sim-tests/xtask/dist chaos/e2e/dist)
+
+## Run gofmt and go vet on the tests' own Go programs (Go)
+## It compiles the Kubernetes packages that they use, so `make lint` omits it.
+lint-go:
+	@$(SCRIPTS)/lint-go
 
 WEB := controlplane/dashboard
 

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use crate::released::names::make_targets;
 
 /// Names, and the arguments of `make`. The other suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 27] = [
+const CHECKS: [(&str, &str); 28] = [
     ("test", "test"),
+    ("lint-go", "lint-go"),
     ("audit", "audit"),
     ("conformance", "conformance"),
     ("wider", "conformance SUITE=wider"),
