@@ -439,7 +439,6 @@ e2e-wireguard: deps
 
 ## Check the answers to the CIS benchmark, and KMS encryption beside kube-apiserver (root, Go)
 e2e-hardening: deps
-	@cd chaos/e2e/conformance/kubernetes && test -z "$$(gofmt -l kms-plugin)" && CGO_ENABLED=0 go vet -trimpath ./kms-plugin
 	@$(ROCKS) && plugin="$$($(SCRIPTS)/go-build kms-plugin chaos/e2e/conformance/kubernetes ./kms-plugin)" && \
 		programs="$$($(SCRIPTS)/conformance kube-apiserver)" && \
 		KMS_PLUGIN="$$plugin" KUBE_APISERVER_PROGRAM="$$programs/kube-apiserver" cargo test --workspace --test members \

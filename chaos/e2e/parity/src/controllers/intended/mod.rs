@@ -126,7 +126,7 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         Some(RESUMED)
     } else if has_missed_dependent(program, theirs) && all(is_further_deleted) {
         Some(LATE)
-    } else if differences.iter().all(|one| is_further_deleted(one) && was_passed_over(program, theirs, one)) {
+    } else if was_passed_over(program, theirs, differences) && all(is_further_deleted) {
         Some(UNBLOCKED)
     } else if changes_volume(program)
         && all(|one| one.at.ends_with("/Unused") && one.ours.is_some() && one.theirs.is_some())
@@ -175,19 +175,19 @@ fn has_missed_dependent(program: &Program, theirs: &State) -> bool {
     })
 }
 
-/// The case of [`UNBLOCKED`]: Kubernetes has ended the deletion of the dependents, and the Secret that differs is still one.
-fn was_passed_over(program: &Program, theirs: &State, one: &Difference) -> bool {
+/// The case of [`UNBLOCKED`]: Kubernetes has ended the deletion of the dependents, and each Secret that differs is still one.
+fn was_passed_over(program: &Program, theirs: &State, differences: &[Difference]) -> bool {
     let name = meta::name(&program.workload);
     let has_ended =
         |owner: &Value| meta::name(owner) == name && !meta::finalizers(owner).contains(&"foregroundDeletion");
     let is_unblocking = |owner: &Value| owner["name"] == name && owner["blockOwnerDeletion"] != true;
-    let is_dependent = |secret: &Value| {
+    let is_dependent = |one: &Difference, secret: &Value| {
         one.at.split('/').nth(1) == Some(&format!("Secret {}", meta::name(secret)))
             && meta::owner_references(secret).iter().any(is_unblocking)
     };
     matches!(program.steps.last(), Some(Step::Delete(Dependents::Foreground)))
         && theirs.objects("Secret").any(has_ended)
-        && theirs.objects("Secret").any(is_dependent)
+        && differences.iter().all(|one| theirs.objects("Secret").any(|secret| is_dependent(one, secret)))
 }
 
 impl State {
