@@ -7,6 +7,7 @@ use keelstone_machinery::{quantity::Quantity, validation};
 use serde_json::Value;
 
 use crate::address::{self, Cidr};
+use crate::core::service::is_headless;
 use crate::json::{at, has, is_empty, items, text};
 
 const OLD_NODE_LABELS: [(&str, &str); 8] = [
@@ -127,7 +128,7 @@ pub fn service(service: &Value) -> Vec<String> {
     if at(service, "metadata.annotations").get(old).is_some() {
         out.push(format!("annotation {old} is deprecated, please use service.kubernetes.io/topology-mode instead"));
     }
-    let is_headless = kind == "ClusterIP" && text(spec, "clusterIP") == "None";
+    let is_headless = kind == "ClusterIP" && is_headless(spec);
     let has_external = !is_empty(spec, "externalIPs");
     if is_headless {
         let unused = [

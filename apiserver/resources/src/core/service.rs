@@ -79,9 +79,13 @@ pub(super) fn join_cluster_ips(spec: &mut Value) {
     }
 }
 
+pub(crate) fn is_headless(spec: &Value) -> bool {
+    text(spec, "clusterIP") == "None"
+}
+
 /// The Service has neither an address nor a selector: its endpoints are written by hand, and may be of any family.
 pub(super) fn is_unmanaged(spec: &Value) -> bool {
-    text(spec, "clusterIP") == "None" && is_empty(spec, "selector")
+    is_headless(spec) && is_empty(spec, "selector")
 }
 
 /// The server settles the families when it allocates addresses. A Service that is written past it gets IPv4 here.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
 
-use super::service::{is_unmanaged, join_cluster_ips};
+use super::service::{is_headless, is_unmanaged, join_cluster_ips};
 use super::service_validation::check_families;
 use crate::check;
 use crate::json::{at, copy, default_if_zero, is_empty, items, set, text};
@@ -29,9 +29,8 @@ pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) ->
         let is_same = |spec: &Value, keys: &[&str]| keys.iter().all(|key| at(spec, key) == at(old, key));
         let repeats_preference = text(spec, POLICY) == PREFER && is_same(spec, &[POLICY, FAMILIES]);
         carry_over(spec, old, has_ipv6);
-        // A Service that keeps its type stays as it is when the cluster gains or loses a family. A headless one may have
-        // a family that the cluster never had, so it stays only if the update repeats its own.
-        let may_stay = repeats_preference || !is_headless(old);
+        // A Service that keeps its type stays as it is when the cluster gains or loses a family.
+        let may_stay = repeats_preference || !may_have_foreign_family(old);
         if may_stay && is_same(spec, &[POLICY, FAMILIES, "clusterIP", ADDRESSES, "type"]) {
             return causes;
         }
@@ -59,22 +58,22 @@ pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) ->
     causes
 }
 
-fn is_headless(spec: &Value) -> bool {
-    text(spec, "clusterIP") == "None"
+/// An unmanaged Service may have a family that the cluster never had. It keeps that family when it gets a selector, if
+/// the update repeats PreferDualStack.
+fn may_have_foreign_family(spec: &Value) -> bool {
+    is_unmanaged(spec) || (is_headless(spec) && text(spec, POLICY) == PREFER)
 }
 
 /// An update keeps the fields that it leaves out. A client that knows only `clusterIP` changes the list with it.
 fn carry_over(spec: &mut Value, old: &Value, has_ipv6: bool) {
-    let is_kept = |key: &&str| match *key {
-        // This default of an unmanaged Service would be refused with a selector.
-        POLICY => has_ipv6 || !(is_unmanaged(old) && text(old, POLICY) == REQUIRE && !is_empty(spec, "selector")),
-        // No address ties a headless Service to its families, so it gets the default ones.
-        FAMILIES => !is_headless(old),
-        _ => true,
-    };
-    let keys = ["clusterIP", ADDRESSES, POLICY, FAMILIES].into_iter().filter(is_kept);
-    for key in keys.filter(|key| is_empty(spec, key)).collect::<Vec<_>>() {
-        copy(spec, old, key);
+    // This default of an unmanaged Service would be refused with a selector.
+    let is_refused = !has_ipv6 && is_unmanaged(old) && text(old, POLICY) == REQUIRE && !is_empty(spec, "selector");
+    // No address ties a headless Service to its families, so it gets the default ones.
+    for (key, is_kept) in [("clusterIP", true), (ADDRESSES, true), (POLICY, !is_refused), (FAMILIES, !is_headless(old))]
+    {
+        if is_kept && is_empty(spec, key) {
+            copy(spec, old, key);
+        }
     }
     if at(spec, "clusterIP") != at(old, "clusterIP") && at(spec, ADDRESSES) == at(old, ADDRESSES) {
         set(spec, ADDRESSES, json!([at(spec, "clusterIP")]));

@@ -30,6 +30,14 @@ async fn write(server: &TestServer, method: &str, name: &str, mut spec: Value) -
     families.iter().enumerate().map(shown).collect::<Vec<_>>().join(", ") + "."
 }
 
+async fn restart(server: TestServer, ranges: &str) -> TestServer {
+    let kv = server.kv.clone();
+    server.stop().await;
+    let running =
+        start_on(keelstone_env::Env::os(), kv.clone(), |config| config.set_service_ranges(ranges).unwrap()).await;
+    TestServer { running, kv }
+}
+
 #[tokio::test(start_paused = true)]
 async fn policy_families_and_addresses_follow_each_other() {
     let server = TestServer::start_with(|config| config.set_service_ranges(RANGES).unwrap()).await;
@@ -69,14 +77,32 @@ async fn a_cluster_gains_its_second_family_and_its_services_stay_as_they_are() {
     assert!(write(&server, "POST", "b", json!({"ipFamilies": ["IPv6"]}))
         .await
         .ends_with("not configured on this cluster"));
-    let kv = server.kv.clone();
-    server.stop().await;
 
-    let running =
-        start_on(keelstone_env::Env::os(), kv.clone(), |config| config.set_service_ranges(RANGES).unwrap()).await;
-    let server = TestServer { running, kv };
+    let server = restart(server, RANGES).await;
     let range = call(&server, "GET", "/apis/networking.k8s.io/v1/servicecidrs/kubernetes", Value::Null).await;
     assert_eq!(range["spec"]["cidrs"], Value::from_iter(RANGES.split(',')));
     assert_eq!(write(&server, "PUT", "a", prefer.clone()).await, "IPv4 10.");
     assert_eq!(write(&server, "POST", "b", prefer).await, "IPv4 10, IPv6 fd.");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_service_can_still_be_edited_after_the_cluster_has_lost_a_family() {
+    let ranges = "10.96.0.0/16,fd00::/112";
+    let server = TestServer::start_with(|config| config.set_service_ranges(ranges).unwrap()).await;
+    let mut created = Vec::new();
+    for (policy, family) in [("SingleStack", "IPv6"), ("PreferDualStack", "IPv6"), ("RequireDualStack", "IPv4")] {
+        for (address, selector) in [("", json!({"a": "b"})), ("None", json!({"a": "b"})), ("None", json!({}))] {
+            let spec =
+                json!({"clusterIP": address, "selector": selector, "ipFamilyPolicy": policy, "ipFamilies": [family]});
+            let name = format!("s{}", created.len());
+            let families = write(&server, "POST", &name, spec.clone()).await;
+            assert!(families.starts_with(family), "{spec}: {families}");
+            created.push((name, spec, families));
+        }
+    }
+
+    let server = restart(server, "10.96.0.0/16").await;
+    for (name, spec, families) in created {
+        assert_eq!(write(&server, "PATCH", &name, json!({"publishNotReadyAddresses": true})).await, families, "{spec}");
+    }
 }
