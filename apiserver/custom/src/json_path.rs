@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, ptr};
 
 use keelstone_machinery::codec;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::constants::JSON_PATH_FILTER_DEPTH_MAX;
 
@@ -14,17 +14,30 @@ pub struct JsonPath(Vec<Step>);
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
     Field(String),
-    /// Counted from the end if negative.
+    /// Counted from the end if negative, like the bounds of a slice.
     Index(i64),
-    /// From, to (not included).
-    Slice(Option<i64>, Option<i64>),
+    Slice {
+        from: i64,
+        /// Not included.
+        to: Option<i64>,
+        stride: usize,
+    },
+    /// The values of a map or a list.
     All,
-    /// The items whose value at the path passes the comparison with the given value.
-    Where(JsonPath, &'static str, Value),
+    /// What each of these steps finds, one after another.
+    Union(Vec<Step>),
+    /// The items whose value at the path passes the comparison.
+    Where(JsonPath, &'static str, Operand),
     /// The items that have the path.
     Having(JsonPath),
     /// This value and all values within it.
     Deep,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Operand {
+    Constant(Value),
+    Path(JsonPath),
 }
 
 const COMPARISONS: [&str; 6] = ["==", "!=", "<=", ">=", "<", ">"];
@@ -69,16 +82,14 @@ impl JsonPath {
         Some(Self(steps))
     }
 
-    /// The values that the path leads to, each once.
+    /// The values that the path leads to, each once. As in Kubernetes, there are none if any step fails: if an index is out
+    /// of range, a list is expected and not found, or values of different types are compared.
     pub fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
-        let mut found = vec![value];
-        for step in &self.0 {
-            found = step.find_in_all(found);
-            if found.is_empty() {
-                break;
-            }
-        }
-        found
+        self.try_find(value).unwrap_or_default()
+    }
+
+    fn try_find<'a>(&self, value: &'a Value) -> Option<Vec<&'a Value>> {
+        self.0.iter().try_fold(vec![value], |found, step| step.find(&found))
     }
 }
 
@@ -118,20 +129,30 @@ fn unquoted(text: &str) -> Option<&str> {
 }
 
 fn bracket(text: &str, filters: usize) -> Option<Step> {
-    if text == "*" {
-        return Some(Step::All);
+    match text.strip_prefix("?(") {
+        Some(filter) => condition(filter.strip_suffix(')')?, filters + 1),
+        None if text.contains(',') => {
+            text.split(',').map(|one| selector(one.trim())).collect::<Option<_>>().map(Step::Union)
+        }
+        None => selector(text),
     }
+}
+
+/// A name, an index or a slice.
+fn selector(text: &str) -> Option<Step> {
     if let Some(name) = unquoted(text) {
         return Some(Step::Field(name.replace("\\.", ".")));
     }
-    if let Some(filter) = text.strip_prefix("?(") {
-        return condition(filter.strip_suffix(')')?, filters + 1);
-    }
-    if let Some((from, to)) = text.split_once(':') {
-        let bound = |text: &str| if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) };
-        return Some(Step::Slice(bound(from)?, bound(to)?));
-    }
-    text.parse().ok().map(Step::Index)
+    let (from, to, stride) = match text.split(':').collect::<Vec<_>>()[..] {
+        ["*"] => ("", "", ""),
+        [index] => return index.parse().ok().map(Step::Index),
+        [from, to] => (from, to, ""),
+        [from, to, stride] => (from, to, stride),
+        _ => return None,
+    };
+    let number = |text: &str| if text.is_empty() { Some(None) } else { text.parse::<i64>().ok().map(Some) };
+    let stride = usize::try_from(number(stride)?.unwrap_or(1)).ok().filter(|stride| *stride > 0)?;
+    Some(Step::Slice { from: number(from)?.unwrap_or(0), to: number(to)?, stride })
 }
 
 fn condition(text: &str, filters: usize) -> Option<Step> {
@@ -143,79 +164,113 @@ fn condition(text: &str, filters: usize) -> Option<Step> {
     let comparison = COMPARISONS.into_iter().find(|c| text[at..].starts_with(c))?;
     let other = text[at + comparison.len()..].trim();
     let other = match unquoted(other) {
-        Some(text) => Value::from(text),
-        None => codec::decode_json(other.as_bytes()).ok()?.object,
+        Some(text) => Operand::Constant(text.into()),
+        None if other.starts_with(['@', '.']) => Operand::Path(JsonPath::read_within(other, filters)?),
+        None => Operand::Constant(codec::decode_json(other.as_bytes()).ok()?.object),
     };
     Some(Step::Where(JsonPath::read_within(&text[..at], filters)?, comparison, other))
 }
 
 impl Step {
-    fn find_in_all<'a>(&self, values: Vec<&'a Value>) -> Vec<&'a Value> {
-        if *self != Step::Deep {
-            return values.into_iter().flat_map(|value| self.find(value)).collect();
-        }
-        // The values may lie within each other: each `..` would multiply those that are found more than once.
-        let (mut visited, mut found) = (BTreeSet::new(), Vec::new());
-        for value in values {
-            if !visited.contains(&ptr::from_ref(value)) {
-                found.extend(self.find(value).into_iter().filter(|within| visited.insert(ptr::from_ref(*within))));
+    /// `None` if the step fails for one of the values.
+    fn find<'a>(&self, values: &[&'a Value]) -> Option<Vec<&'a Value>> {
+        // Without it, each `..` and each union could multiply the values that are found.
+        let mut seen = BTreeSet::new();
+        let mut is_new = |value: &&Value| seen.insert(ptr::from_ref(*value));
+        let mut found = Vec::new();
+        match self {
+            Step::Field(name) => found.extend(values.iter().filter_map(|value| value.get(name))),
+            Step::All => found.extend(values.iter().flat_map(|value| within(value))),
+            Step::Index(index) => {
+                for list in lists(values) {
+                    let list = list?;
+                    found.push(list.get(position(list, *index)?)?);
+                }
+            }
+            Step::Slice { from, to, stride } => {
+                for list in lists(values) {
+                    let list = list?;
+                    let to = to.map_or(Some(list.len()), |to| position(list, to))?;
+                    found.extend(list.get(position(list, *from)?..to)?.iter().step_by(*stride));
+                }
+            }
+            Step::Union(steps) => {
+                for step in steps {
+                    found.extend(step.find(values)?.into_iter().filter(&mut is_new));
+                }
+            }
+            Step::Where(..) | Step::Having(_) => {
+                for value in values {
+                    for item in value.as_array()? {
+                        found.extend(self.admits(item)?.then_some(item));
+                    }
+                }
+            }
+            Step::Deep => {
+                let mut open: Vec<&Value> = values.iter().rev().copied().collect();
+                while let Some(value) = open.pop() {
+                    if is_new(&value) {
+                        found.push(value);
+                        open.extend(within(value).rev());
+                    }
+                }
             }
         }
-        found
+        Some(found)
     }
 
-    fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
-        let items = || value.as_array().into_iter().flatten();
-        let absolute = |list: &[Value], index: i64| {
-            let length = i64::try_from(list.len()).unwrap_or(i64::MAX);
-            usize::try_from(if index < 0 { length + index } else { index }).ok()
-        };
+    /// Whether an item passes this filter. An item that lacks a compared value does not.
+    fn admits(&self, item: &Value) -> Option<bool> {
         match self {
-            Step::Field(name) => value.get(name).into_iter().collect(),
-            Step::Index(index) => {
-                let found = value.as_array().and_then(|list| list.get(absolute(list, *index)?));
-                found.into_iter().collect()
+            Step::Where(path, comparison, operand) => {
+                let other = match operand {
+                    Operand::Constant(other) => vec![other],
+                    Operand::Path(path) => path.try_find(item)?,
+                };
+                match (&path.try_find(item)?[..], &other[..]) {
+                    ([], _) | (_, []) => Some(false),
+                    ([one], [other]) => compare(one, comparison, other),
+                    _ => None,
+                }
             }
-            Step::Slice(from, to) => {
-                let Some(list) = value.as_array() else { return Vec::new() };
-                let bound = |index: &Option<i64>, none| index.map_or(none, |i| absolute(list, i).unwrap_or(0));
-                let (from, to) = (bound(from, 0), bound(to, list.len()).min(list.len()));
-                list.get(from..to).into_iter().flatten().collect()
-            }
-            Step::All => match value {
-                Value::Object(map) => map.values().collect(),
-                _ => items().collect(),
-            },
-            Step::Where(path, comparison, other) => {
-                let holds = |item: &&Value| path.find(item).first().is_some_and(|one| compare(one, comparison, other));
-                items().filter(holds).collect()
-            }
-            Step::Having(path) => items().filter(|item| !path.find(item).is_empty()).collect(),
-            Step::Deep => {
-                let mut found = vec![value];
-                let below = Step::All.find(value);
-                found.extend(below.into_iter().flat_map(|value| Step::Deep.find(value)));
-                found
-            }
+            Step::Having(path) => Some(!path.find(item).is_empty()),
+            _ => None,
         }
     }
 }
 
-fn compare(one: &Value, comparison: &str, other: &Value) -> bool {
+fn within(value: &Value) -> impl DoubleEndedIterator<Item = &Value> {
+    value.as_object().into_iter().flat_map(Map::values).chain(value.as_array().into_iter().flatten())
+}
+
+/// The values that are not null, with `None` for one that is no list.
+fn lists<'a, 'b>(values: &'b [&'a Value]) -> impl Iterator<Item = Option<&'a Vec<Value>>> + 'b {
+    values.iter().filter(|value| !value.is_null()).map(|value| value.as_array())
+}
+
+fn position(list: &[Value], index: i64) -> Option<usize> {
+    let from_start = if index < 0 { i64::try_from(list.len()).ok()? + index } else { index };
+    usize::try_from(from_start).ok()
+}
+
+/// `None` unless both are texts, integers or fractions, or Booleans that are tested for equality.
+fn compare(one: &Value, comparison: &str, other: &Value) -> Option<bool> {
     let order = match (one, other) {
-        (Value::String(one), Value::String(other)) => Some(one.cmp(other)),
-        (Value::Number(_), Value::Number(_)) => one.as_f64().partial_cmp(&other.as_f64()),
-        _ if one == other => Some(std::cmp::Ordering::Equal),
-        _ => None,
+        (Value::String(one), Value::String(other)) => one.cmp(other),
+        (Value::Number(_), Value::Number(_)) if one.is_f64() == other.is_f64() => {
+            one.as_f64().partial_cmp(&other.as_f64())?
+        }
+        (Value::Bool(one), Value::Bool(other)) if matches!(comparison, "==" | "!=") => one.cmp(other),
+        _ => return None,
     };
-    match comparison {
-        "==" => order.is_some_and(|o| o.is_eq()),
-        "!=" => !order.is_some_and(|o| o.is_eq()),
-        "<" => order.is_some_and(|o| o.is_lt()),
-        ">" => order.is_some_and(|o| o.is_gt()),
-        "<=" => order.is_some_and(|o| o.is_le()),
-        _ => order.is_some_and(|o| o.is_ge()),
-    }
+    Some(match comparison {
+        "==" => order.is_eq(),
+        "!=" => order.is_ne(),
+        "<" => order.is_lt(),
+        ">" => order.is_gt(),
+        "<=" => order.is_le(),
+        _ => order.is_ge(),
+    })
 }
 
 #[cfg(test)]
@@ -239,6 +294,13 @@ mod tests {
             (".status.conditions[?(@.type=='Old')].status", json!(["False"])),
             (".metadata.labels.app\\.io/name", json!(["x"])),
             (".metadata.labels['app\\.io/name']", json!(["x"])),
+            (".spec.list[::2].*", json!([1, 3])),
+            (".spec.list[1,0,1].a", json!([2, 1])),
+            (".spec.list[*]['b','a']", json!([3, 1, 2])),
+            (".status.conditions[?(@.type<@.status)].type", json!(["Ready"])),
+            (".spec.list[0:4].a", json!([])),
+            (".spec.list[?(@.a!='x')].a", json!([])),
+            (".metadata.labels[*]", json!([])),
             ("..a", json!([1, 2])),
             (".spec.none.at.all", json!([])),
         ] {
@@ -262,5 +324,6 @@ mod tests {
     fn a_value_is_found_once_however_many_ways_lead_to_it() {
         let object = (0..60).fold(json!(1), |inner, _| json!({"a": inner}));
         assert_eq!(JsonPath::read(&"..a".repeat(30)).unwrap().find(&object).len(), 31);
+        assert_eq!(JsonPath::read(&"['a','a']".repeat(60)).unwrap().find(&object), [&json!(1)]);
     }
 }
