@@ -21,6 +21,7 @@ use super::{
 
 const HEADLESS: &str = "None";
 const HEALTH_PORT: &str = "healthCheckNodePort";
+const PORT_TAKEN: &str = "provided port is already allocated";
 
 /// The addresses and ports that one write of a Service has taken, so that they can be given back if the write fails.
 pub struct ServiceAllocation {
@@ -77,13 +78,11 @@ impl ServiceAllocation {
             return Ok(());
         };
         // Validation refuses a change of the port.
-        if old.is_some_and(|old| {
-            node_ports(old).contains(&wanted) || has_health_port(&old["spec"]) && health_port(old).is_some()
-        }) {
+        if old.is_some_and(|old| has_health_port(&old["spec"]) && health_port(old).is_some()) {
             return Ok(());
         }
-        let path = Path::new("spec").child(HEALTH_PORT);
-        self.take(&self.pools.ports, true, &wanted.to_string(), service, &path, json!(wanted)).await
+        let is_used = old.into_iter().chain([&*service]).flat_map(traffic_ports).any(|port| port == wanted);
+        self.take_port(wanted, is_used, service, &Path::new("spec").child(HEALTH_PORT)).await
     }
 
     /// Gives the Service an address of each of its families.
@@ -118,32 +117,35 @@ impl ServiceAllocation {
     }
 
     async fn allocate_ports(&self, service: &mut Value, old: Option<&Value>) -> ApiResult<()> {
-        let mut has: BTreeSet<i64> = old.map(node_ports).unwrap_or_default().into_iter().collect();
+        let mut has: BTreeSet<i64> = old.into_iter().flat_map(traffic_ports).collect();
         let count = service["spec"]["ports"].as_array().map_or(0, Vec::len);
         let on_demand = !gets_node_ports(&service["spec"]);
-        // TCP and UDP on the same service port share one node port, which is the first that one of them asks for.
+        // In a new Service, TCP and UDP on the same service port share the first node port that one of them asks for or gets.
+        // An update gives each its own, but lets any ports share one.
         let ports = service["spec"]["ports"].as_array().into_iter().flatten().rev();
         let asked = ports.filter_map(|port| Some((port["port"].as_i64()?, port["nodePort"].as_i64()?)));
-        let mut shared: BTreeMap<i64, i64> = asked.filter(|(_, node_port)| *node_port != 0).collect();
+        let asked: BTreeMap<i64, i64> = asked.filter(|(_, node_port)| *node_port != 0).collect();
+        let mut shared = BTreeMap::new();
         // Found once for all ports of a dry run.
         let mut free = match self.dry_run {
             true => Some(free_items(&self.pools.ports, true, service, count).await?.into_iter()),
             false => None,
         };
         for i in 0..count {
-            let wanted = service["spec"]["ports"][i]["nodePort"].as_i64().unwrap_or(0);
             let port = service["spec"]["ports"][i]["port"].as_i64().unwrap_or(0);
-            let given = if wanted != 0 {
-                if has.insert(wanted) {
+            let wanted = match service["spec"]["ports"][i]["nodePort"].as_i64().filter(|wanted| *wanted != 0) {
+                None if on_demand => continue,
+                None if old.is_none() => shared.get(&port).or(asked.get(&port)).copied(),
+                wanted => wanted,
+            };
+            let given = if let Some(wanted) = wanted {
+                let is_shared = if old.is_none() { shared.get(&port) == Some(&wanted) } else { has.contains(&wanted) };
+                if !is_shared {
+                    let is_used = has.contains(&wanted) || old.and_then(health_port) == Some(wanted);
                     let path = Path::new("spec").child("ports").index(i).child("nodePort");
-                    let item = wanted.to_string();
-                    self.take(&self.pools.ports, true, &item, service, &path, json!(wanted)).await?;
+                    self.take_port(wanted, is_used, service, &path).await?;
                 }
                 wanted
-            } else if on_demand {
-                continue;
-            } else if let Some(given) = shared.get(&port) {
-                *given
             } else if let Some(free) = &mut free {
                 free.next().ok_or_else(|| self.pools.ports.full())?.parse().unwrap_or(0)
             } else {
@@ -151,8 +153,17 @@ impl ServiceAllocation {
             };
             service["spec"]["ports"][i]["nodePort"] = json!(given);
             shared.entry(port).or_insert(given);
+            has.insert(given);
         }
         Ok(())
+    }
+
+    /// The pool gives a Service its own port again, so the caller says whether that port `is_used` for something else.
+    async fn take_port(&self, port: i64, is_used: bool, service: &Value, path: &Path) -> ApiResult<()> {
+        if is_used {
+            return Err(refusal(service, path, json!(port), PORT_TAKEN));
+        }
+        self.take(&self.pools.ports, true, &port.to_string(), service, path, json!(port)).await
     }
 
     async fn take_any(&self, pool: &Pool, port: bool, service: &Value) -> ApiResult<String> {
@@ -173,11 +184,7 @@ impl ServiceAllocation {
         path: &Path,
         shown: Value,
     ) -> ApiResult<()> {
-        let refuse = |why: String| {
-            let mut causes = Causes::new();
-            causes.invalid(path, shown.clone(), &why);
-            Err(invalid(service, causes))
-        };
+        let refuse = |why: String| Err(refusal(service, path, shown, &why));
         if !pool.contains(item) {
             let range = pool.range();
             return refuse(if port {
@@ -200,7 +207,7 @@ impl ServiceAllocation {
         };
         if claim == Claim::HeldByOther {
             return refuse(if port {
-                "provided port is already allocated".into()
+                PORT_TAKEN.into()
             } else {
                 format!("failed to allocate IP {item}: provided IP is already allocated")
             });
@@ -279,6 +286,12 @@ fn invalid(service: &Value, causes: Causes) -> ApiStatus {
     ApiStatus::invalid(&GroupKind { group: String::new(), kind: "Service".into() }, meta::name(service), causes)
 }
 
+fn refusal(service: &Value, path: &Path, shown: Value, why: &str) -> ApiStatus {
+    let mut causes = Causes::new();
+    causes.invalid(path, shown, why);
+    invalid(service, causes)
+}
+
 /// An update that omits the node ports keeps them. The Service's strategy does this too, but only after allocation.
 fn keep_allocated(service: &mut Value, old: &Value) {
     keep_node_ports(&mut service["spec"], &old["spec"]);
@@ -291,16 +304,16 @@ fn health_port(service: &Value) -> Option<i64> {
     service["spec"][HEALTH_PORT].as_i64().filter(|port| *port != 0)
 }
 
-/// All ports that a Service holds on the nodes.
-fn node_ports(service: &Value) -> Vec<i64> {
+/// A Service's node ports without that of its health check.
+fn traffic_ports(service: &Value) -> impl Iterator<Item = i64> + '_ {
     let ports = service.pointer("/spec/ports").and_then(Value::as_array).into_iter().flatten();
-    ports.filter_map(|p| p["nodePort"].as_i64()).filter(|p| *p != 0).chain(health_port(service)).collect()
+    ports.filter_map(|p| p["nodePort"].as_i64()).filter(|p| *p != 0)
 }
 
 /// A Service's node ports or its addresses, as the pools write them: an IPv6 address has many spellings.
 pub(super) fn held(service: &Value, port: bool) -> Vec<String> {
     if port {
-        return node_ports(service).iter().map(ToString::to_string).collect();
+        return traffic_ports(service).chain(health_port(service)).map(|port| port.to_string()).collect();
     }
     let addresses = service["spec"]["clusterIPs"].as_array().into_iter().flatten();
     addresses.filter_map(|address| Some(address.as_str()?.parse::<IpAddr>().ok()?.to_string())).collect()
