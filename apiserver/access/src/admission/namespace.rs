@@ -22,7 +22,7 @@ pub(super) async fn find(lister: &Arc<dyn Lister>, name: &str) -> ApiResult<Opti
     }
 }
 
-/// Checks a creation inside a namespace.
+/// Checks a creation inside a namespace. Evictions, bindings and token requests count as creations.
 pub(super) async fn check_create(request: &Request, lister: &Arc<dyn Lister>) -> ApiResult<()> {
     let namespace = request.namespace.as_str();
     if namespace.is_empty() || request.is("", "namespaces") || is_review(request) {
@@ -32,9 +32,7 @@ pub(super) async fn check_create(request: &Request, lister: &Arc<dyn Lister>) ->
         let namespaces = GroupResource { group: String::new(), resource: "namespaces".into() };
         return Err(ApiStatus::not_found(&namespaces, namespace));
     };
-    // Subresources (a pod's eviction or binding) belong to an object that exists already.
-    if !request.subresource.is_empty() || found.pointer("/status/phase").and_then(Value::as_str) != Some("Terminating")
-    {
+    if found.pointer("/status/phase").and_then(Value::as_str) != Some("Terminating") {
         return Ok(());
     }
     let text = format!("unable to create new content in namespace {namespace} because it is being terminated");
