@@ -43,6 +43,7 @@ impl Call<'_> {
         let has_deadline = |pod: &Value| !pod["spec"]["activeDeadlineSeconds"].is_null();
         let is_new = old.is_none_or(|old| request.subresource == "resize" || has_deadline(old) != has_deadline(object));
         let is_new_pod = group.is_empty() && resource == "pods" && is_new;
+        let mut charges = Vec::new();
         for quota in quotas {
             let new_pod = (is_new_pod && counts(&quota, group, resource, object)).then_some(object);
             let paid = charged.entry(meta::name(&quota).into()).or_default();
@@ -52,13 +53,19 @@ impl Call<'_> {
             {
                 continue;
             }
-            let key = format!("{}/{}", request.namespace, meta::name(&quota));
-            let mut charge =
-                Charge { request, more, new_pod, schema: store.resource().schema(), now: self.now_rfc3339() };
-            store.storage().update(&key, &Preconditions::default(), &mut charge, request.dry_run).await?;
-            if !request.dry_run {
-                amounts::add(paid, charge.more);
+            let charge = Charge { request, more, new_pod, schema: store.resource().schema(), now: self.now_rfc3339() };
+            charges.push((meta::name(&quota).to_owned(), charge));
+        }
+        let (key, any) = (|name: &str| format!("{}/{name}", request.namespace), Preconditions::default());
+        // All must agree before one is charged. Otherwise the retries of a write that one refuses would use up the others.
+        if request.dry_run || charges.len() > 1 {
+            for (name, charge) in &mut charges {
+                store.storage().update(&key(name), &any, charge, true).await?;
             }
+        }
+        for (name, mut charge) in charges.into_iter().filter(|_| !request.dry_run) {
+            store.storage().update(&key(&name), &any, &mut charge, false).await?;
+            amounts::add(charged.entry(name).or_default(), charge.more);
         }
         Ok(())
     }
