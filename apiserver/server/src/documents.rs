@@ -1,6 +1,7 @@
 //! The served API, as one snapshot: discovery and the OpenAPI documents. It is rebuilt when kinds come or go,
 //! reusing the documents that have not changed.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use keelstone_machinery::ResourceInfo;
@@ -34,6 +35,7 @@ impl Shown {
 /// Everything that tells clients what is served.
 pub struct Documents {
     resources: Vec<&'static ResourceInfo>,
+    built_in_groups: BTreeSet<&'static str>,
     others: Vec<Other>,
     address: String,
     discovery: OnceLock<Discovery>,
@@ -46,8 +48,8 @@ impl Documents {
         self.discovery.get_or_init(|| Discovery::new(&self.resources, &self.others, &self.address))
     }
 
-    pub fn has_group(&self, group: &str) -> bool {
-        self.resources.iter().any(|info| info.group == group) || self.others.iter().any(|other| other.group == group)
+    pub fn is_built_in(&self, group: &str) -> bool {
+        self.built_in_groups.contains(group)
     }
 }
 
@@ -96,8 +98,10 @@ fn documents(registry: &Registry, address: &str, others: &[Other], before: Optio
     let stored = registry.iter();
     let stored = stored.iter().map(|store| Shown { info: store.info(), resource: Some(store.resource().clone()) });
     let shown: Vec<Shown> = stored.chain(VIRTUAL.iter().map(|info| Shown { info, resource: None })).collect();
+    let built_in = shown.iter().filter(|shown| !shown.resource.as_ref().is_some_and(SharedResource::is_custom));
     Documents {
         resources: shown.iter().map(|shown| shown.info).collect(),
+        built_in_groups: built_in.map(|shown| shown.info.group).collect(),
         others: others.to_vec(),
         address: address.to_owned(),
         discovery: OnceLock::new(),

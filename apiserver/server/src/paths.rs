@@ -77,7 +77,7 @@ pub async fn document(
     state.env.offload(make).await.map(Some).ok_or_else(ApiStatus::no_such_path)
 }
 
-/// The answer where not even a group of resources is.
+/// The response for an unknown path outside the built-in API groups.
 pub fn nowhere() -> Response<Body> {
     respond::text(StatusCode::NOT_FOUND, "404 page not found\n".into())
 }

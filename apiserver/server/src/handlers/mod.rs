@@ -73,7 +73,7 @@ pub async fn answer(state: &Arc<State>, context: &Context, body: Body) -> ApiRes
         };
     }
     let store = match state.definitions.store_of(state, context).await {
-        Err(error) if error.is_not_found() && !state.served.newest().has_group(&info.group) => {
+        Err(error) if error.is_not_found() && !state.served.newest().is_built_in(&info.group) => {
             return Ok(paths::nowhere());
         }
         found => found?,
