@@ -4,7 +4,7 @@
 //! Then comes the response, which only the recorder writes. Each file keeps to namespaces and names of its own, because one
 //! server answers them all. These headers are not sent:
 //!
-//! - `Save: NAME /pointer` keeps a text of the response, for which `${NAME}` later stands.
+//! - `Save: NAME /pointer` keeps a text or number of the response, for which `${NAME}` later stands.
 //! - `Until: 200` repeats the request until this is the response: for what the server does in the background.
 //! - `Setup: true` repeats the request until it succeeds. Its response is neither recorded nor compared.
 //! - `Pause: 300ms` waits after the response.
@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response};
 use keelstone_machinery::{codec, meta, schema::Schema, zeros};
-use serde_json::{json, Value};
+use serde_json::{json, Number, Value};
 
 /// Headers of answers that clients go by.
 const TOLD: [&str; 5] = ["content-type", "warning", "retry-after", "location", "allow"];
@@ -102,9 +102,12 @@ impl Case {
         self.headers().filter(|(name, _)| *name == "Differs").map(|(_, pointer)| pointer).collect()
     }
 
-    pub(crate) fn asked(&self, saved: &BTreeMap<String, String>) -> Result<ScriptedRequest, String> {
+    pub(crate) fn asked(&self, saved: &BTreeMap<String, Value>) -> Result<ScriptedRequest, String> {
+        let spelled = |value: &Value| value.as_number().map_or_else(|| crate::text(value).into(), Number::to_string);
         let expand = |line: &String| {
-            saved.iter().fold(line.clone(), |text, (name, value)| text.replace(&format!("${{{name}}}"), value))
+            saved
+                .iter()
+                .fold(line.clone(), |text, (name, value)| text.replace(&format!("${{{name}}}"), &spelled(value)))
         };
         let mut lines = self.request.iter().skip_while(|line| line.starts_with('#')).map(expand);
         let first = lines.next().unwrap_or_default();

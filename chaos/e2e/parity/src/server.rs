@@ -7,6 +7,7 @@ use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response};
 use http_body_util::Full;
 use keelstone_env::{Env, HttpClient};
+use serde_json::Value;
 use tokio::{
     sync::Mutex,
     time::{sleep, Instant},
@@ -83,7 +84,7 @@ pub struct Session<'a> {
     server: &'a dyn Server,
     /// All that the script sends.
     sent: String,
-    variables: BTreeMap<String, String>,
+    variables: BTreeMap<String, Value>,
 }
 
 impl<'a> Session<'a> {
@@ -94,7 +95,7 @@ impl<'a> Session<'a> {
     /// Defines `${webhook}` and `${ca}`.
     #[must_use]
     pub fn with_webhook(mut self, webhook: &Webhook) -> Self {
-        self.variables.extend([("webhook".into(), webhook.url()), ("ca".into(), webhook.ca_bundle())]);
+        self.variables.extend([("webhook".into(), webhook.url().into()), ("ca".into(), webhook.ca_bundle().into())]);
         self
     }
 
@@ -108,19 +109,32 @@ impl<'a> Session<'a> {
         let mut last = String::new();
         for _ in 0..TRIES_MAX {
             let response = self.server.send(asked.request.clone()).await?;
-            let (status, answer) = (response.status(), Answer::read(&response));
+            let (status, mut answer) = (response.status(), Answer::read(&response));
             if asked.until.is_some_and(|wanted| wanted != status) || (asked.is_setup && !status.is_success()) {
                 last = answer.as_value().to_string();
                 sleep(TRY_AFTER).await;
                 continue;
             }
             for (name, pointer) in &asked.saves {
-                let value = answer.body.iter().find_map(|document| document.pointer(pointer)?.as_str());
-                self.variables.insert(name.clone(), value.unwrap_or_default().to_owned());
+                let value = answer.body.iter().find_map(|document| document.pointer(pointer));
+                self.variables.insert(name.clone(), value.cloned().unwrap_or_default());
             }
+            answer.body.iter_mut().for_each(|document| self.name_saved_ports(document));
             sleep(asked.pause).await;
             return Ok((!asked.is_setup).then(|| plain::answer(answer, &self.sent)));
         }
         Err(failed(format!("the awaited response did not come; the last one was {last}")))
+    }
+
+    /// A mask would hide whether a Service has kept a node port or got another one.
+    fn name_saved_ports(&self, service: &mut Value) {
+        let count = service["spec"]["ports"].as_array().map_or(0, Vec::len);
+        let ports = (0..count).map(|index| format!("/spec/ports/{index}/nodePort"));
+        for pointer in ports.chain(["/spec/healthCheckNodePort".into()]) {
+            let Some(port) = service.pointer_mut(&pointer).filter(|port| port.as_u64() > Some(0)) else { continue };
+            if let Some((name, _)) = self.variables.iter().find(|(_, saved)| *saved == port) {
+                *port = format!("${{{name}}}").into();
+            }
+        }
     }
 }

@@ -35,6 +35,8 @@ struct Topic {
     words: BTreeMap<String, Vec<String>>,
     /// The objects that exist from the start, each with its plural. `${PLURAL}` stands for the UID of the last one.
     needs: Vec<(String, Value)>,
+    /// The time that they need to take effect, if it is more than [`PAUSE`].
+    pause: Option<String>,
     /// By title.
     requests: BTreeMap<String, Request>,
 }
@@ -51,7 +53,7 @@ struct Request {
     body: Value,
 }
 
-static TOPICS: LazyLock<[Topic; 13]> = LazyLock::new(|| {
+static TOPICS: LazyLock<[Topic; 19]> = LazyLock::new(|| {
     [
         include_str!("options.yaml"),
         include_str!("http.yaml"),
@@ -66,6 +68,12 @@ static TOPICS: LazyLock<[Topic; 13]> = LazyLock::new(|| {
         include_str!("cluster-roles.yaml"),
         include_str!("tokens.yaml"),
         include_str!("classes.yaml"),
+        include_str!("node-ports.yaml"),
+        include_str!("namespaces.yaml"),
+        include_str!("policies.yaml"),
+        include_str!("columns.yaml"),
+        include_str!("quotas.yaml"),
+        include_str!("definitions.yaml"),
     ]
     .map(catalog)
 });
@@ -78,7 +86,8 @@ pub fn program(seed: u64) -> Program {
     for (plural, object) in &topic.needs {
         setup.push(install(plural, &topic.value(random, object)).header("Save", &format!("{plural} /metadata/uid")));
     }
-    let last = setup.pop().map(|step| step.header("Save", "start /metadata/resourceVersion").header("Pause", PAUSE));
+    let pause = topic.pause.as_deref().unwrap_or(PAUSE);
+    let last = setup.pop().map(|step| step.header("Save", "start /metadata/resourceVersion").header("Pause", pause));
     setup.extend(last);
     Program { kind: topic.name.clone(), setup, steps: (0..STEPS).filter_map(|_| topic.step(random)).collect() }
 }
@@ -138,7 +147,7 @@ mod tests {
             }
         }
         let mut titles = BTreeSet::new();
-        for seed in 0..130 {
+        for seed in 0..10 * TOPICS.len() as u64 {
             let made = program(seed);
             assert_eq!(made, program(seed));
             let script = made.script("n");
