@@ -87,12 +87,12 @@ impl Registry {
             return self.insert(ResourceStore::new(self.env.clone(), resource, storage));
         };
         let (stored, version) = (store.storage().clone(), resource.info().gvk().api_version());
-        let convert = there.convert;
+        let (convert, stored_as) = (there.convert, store.info());
         let storage = ConvertedStorage::new(stored, &there.api_version, &version, config(&resource), convert.clone());
         let siblings = vec![store.resource().clone(), resource.clone()];
         let serve = |resource: SharedResource, storage| {
             let store = ResourceStore::new(self.env.clone(), resource, storage);
-            self.insert(store.with_versions(convert.clone()).with_siblings(siblings.clone()))
+            self.insert(store.with_versions(convert.clone()).with_siblings(siblings.clone(), stored_as))
         };
         serve(store.resource().clone(), store.storage().clone());
         serve(resource, Arc::new(storage))
@@ -130,7 +130,8 @@ impl Registry {
                     Arc::new(ConvertedStorage::new(storage, &stored_version, api_version, config, versions.clone()));
             }
             let store = ResourceStore::new(self.env.clone(), version.clone(), storage).with_versions(convert.clone());
-            served.push(self.insert(store.with_siblings(versions.all.values().cloned().collect())).info().gvr());
+            served
+                .push(self.insert(store.with_siblings(versions.all.values().cloned().collect(), stored)).info().gvr());
         }
         let mut stores = self.stores.write().unwrap_or_else(PoisonError::into_inner);
         stores.retain(|gvr, _| !is_version_of(gvr, &resource) || served.contains(gvr));

@@ -26,6 +26,7 @@ pub struct ResourceStore {
     convert: Option<Arc<dyn Convert>>,
     /// All its versions, if it has several.
     versions: Vec<SharedResource>,
+    stored_as: &'static ResourceInfo,
 }
 
 /// The result of a create, update or patch.
@@ -42,6 +43,7 @@ impl ResourceStore {
         Self {
             env,
             group_resource: resource.info().group_resource(),
+            stored_as: resource.info(),
             resource,
             storage,
             convert: None,
@@ -57,8 +59,13 @@ impl ResourceStore {
 
     /// Lets field ownership follow an object through these versions.
     #[must_use]
-    pub(crate) fn with_siblings(self, versions: Vec<SharedResource>) -> Self {
-        Self { versions, ..self }
+    pub(crate) fn with_siblings(self, versions: Vec<SharedResource>, stored_as: &'static ResourceInfo) -> Self {
+        Self { versions, stored_as, ..self }
+    }
+
+    /// The version of the resource in which objects are written to the store.
+    pub fn stored_as(&self) -> &'static ResourceInfo {
+        self.stored_as
     }
 
     /// All versions of the resource, also those that are not served. It may be empty if there is only one.

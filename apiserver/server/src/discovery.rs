@@ -19,6 +19,9 @@ pub struct Discovery {
     aggregated: BTreeMap<(String, &'static str), Aggregated>,
 }
 
+/// The version in which each resource is stored, by its group and plural.
+pub type StoredAs = BTreeMap<(&'static str, &'static str), &'static ResourceInfo>;
+
 /// A group version that another API server serves.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Other {
@@ -39,7 +42,7 @@ struct Aggregated {
 
 impl Discovery {
     /// `address` is what `/api` names as the server's address (`host:port`).
-    pub fn new(resources: &[&ResourceInfo], others: &[Other], address: &str) -> Self {
+    pub fn new(resources: &[&ResourceInfo], stored_as: &StoredAs, others: &[Other], address: &str) -> Self {
         let groups = by_group(resources);
         let mut plain = BTreeMap::new();
         plain.insert("/api".to_owned(), api_versions(address));
@@ -57,7 +60,7 @@ impl Discovery {
             for (version, resources) in versions {
                 let path =
                     if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") };
-                plain.insert(path, resource_list(group, version, resources));
+                plain.insert(path, resource_list(group, version, resources, stored_as));
             }
         }
         let mut aggregated = BTreeMap::new();
@@ -252,7 +255,7 @@ fn storage_version_hash(resource: &ResourceInfo) -> String {
     STANDARD.encode(&Sha256::digest(stored.as_bytes())[..8])
 }
 
-fn resource_list(group: &str, version: &str, resources: &[&ResourceInfo]) -> Value {
+fn resource_list(group: &str, version: &str, resources: &[&ResourceInfo], stored_as: &StoredAs) -> Value {
     let mut entries = Vec::new();
     for resource in resources {
         let mut entry = json!({
@@ -261,8 +264,8 @@ fn resource_list(group: &str, version: &str, resources: &[&ResourceInfo]) -> Val
         });
         add_list(&mut entry, "shortNames", resource.short_names);
         add_list(&mut entry, "categories", resource.categories);
-        if resource.verbs.contains(&"create") && resource.verbs.contains(&"get") {
-            entry["storageVersionHash"] = storage_version_hash(resource).into();
+        if let Some(stored) = stored_as.get(&(resource.group, resource.plural)) {
+            entry["storageVersionHash"] = storage_version_hash(stored).into();
         }
         entries.push(entry);
         for sub in resource.subresources {

@@ -8,7 +8,7 @@ use keelstone_machinery::ResourceInfo;
 use keelstone_registry::{Registry, SharedResource};
 
 use crate::{
-    discovery::{Discovery, Other},
+    discovery::{Discovery, Other, StoredAs},
     openapi::OpenApi,
     virtual_resources::VIRTUAL,
 };
@@ -35,6 +35,7 @@ impl Shown {
 /// Everything that tells clients what is served.
 pub struct Documents {
     resources: Vec<&'static ResourceInfo>,
+    stored_as: StoredAs,
     built_in_groups: BTreeSet<&'static str>,
     others: Vec<Other>,
     address: String,
@@ -45,7 +46,7 @@ pub struct Documents {
 impl Documents {
     /// Made at the first call: a chart installs hundreds of kinds before a client asks.
     pub fn discovery(&self) -> &Discovery {
-        self.discovery.get_or_init(|| Discovery::new(&self.resources, &self.others, &self.address))
+        self.discovery.get_or_init(|| Discovery::new(&self.resources, &self.stored_as, &self.others, &self.address))
     }
 
     pub fn is_built_in(&self, group: &str) -> bool {
@@ -95,12 +96,13 @@ impl Served {
 }
 
 fn documents(registry: &Registry, address: &str, others: &[Other], before: Option<&OpenApi>) -> Documents {
-    let stored = registry.iter();
-    let stored = stored.iter().map(|store| Shown { info: store.info(), resource: Some(store.resource().clone()) });
+    let stores = registry.iter();
+    let stored = stores.iter().map(|store| Shown { info: store.info(), resource: Some(store.resource().clone()) });
     let shown: Vec<Shown> = stored.chain(VIRTUAL.iter().map(|info| Shown { info, resource: None })).collect();
     let built_in = shown.iter().filter(|shown| !shown.resource.as_ref().is_some_and(SharedResource::is_custom));
     Documents {
         resources: shown.iter().map(|shown| shown.info).collect(),
+        stored_as: stores.iter().map(|store| ((store.info().group, store.info().plural), store.stored_as())).collect(),
         built_in_groups: built_in.map(|shown| shown.info.group).collect(),
         others: others.to_vec(),
         address: address.to_owned(),
