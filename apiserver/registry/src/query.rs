@@ -134,10 +134,13 @@ fn check_match(params: &ListParams, watch: bool) -> ApiResult<()> {
 fn predicate(resource: &dyn Resource, namespace: &str, params: &ListParams) -> ApiResult<Predicate> {
     let labels = LabelSelector::parse(&params.label_selector)?;
     let fields = FieldSelector::parse(&params.field_selector)?;
+    // In Kubernetes, a built-in kind without selectable fields of its own accepts it even if it has no namespace.
+    let knows_namespace =
+        || resource.info().namespaced || (resource.fields().is_empty() && !resource.schema().is_custom());
     for requirement in &fields.requirements {
         let field = requirement.field.as_str();
         let known = field == "metadata.name"
-            || (field == "metadata.namespace" && resource.info().namespaced)
+            || (field == "metadata.namespace" && knows_namespace())
             || resource.fields().contains(&field);
         if !known {
             return Err(ApiStatus::bad_request(format!("field label not supported: {field}")));

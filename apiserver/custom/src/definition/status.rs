@@ -132,10 +132,10 @@ fn settle_names(definition: &mut Value, taken: &(BTreeSet<String>, BTreeSet<Stri
             .filter(|name| !mine.contains(name) && taken.contains(**name))
             .map(|name| format!("{name:?} is already in use"))
             .collect();
-        if used.is_empty() {
-            set(&mut names, name, &wanted[name]);
-        } else {
-            conflict = Some((reason, used.join(", ")));
+        match &used[..] {
+            [] => set(&mut names, name, &wanted[name]),
+            [one] => conflict = Some((reason, one.clone())),
+            several => conflict = Some((reason, format!("[{}]", several.join(", ")))),
         }
     }
     set(&mut names, "categories", &wanted["categories"]);
