@@ -201,6 +201,9 @@ pub(crate) fn value(key: &str, given: &Value) -> Option<Value> {
                 list.sort_by_cached_key(|entry| {
                     ["manager", "operation", "apiVersion", "subresource"].map(|key| entry[key].to_string())
                 });
+            } else if key == "resources" && list.iter().all(|one| one["verbs"].is_array()) {
+                // Discovery has the CRDs of a group in any order.
+                list.sort_by_key(|resource| resource["name"].to_string());
             } else if key == "causes" || key == "verbs" {
                 list.sort_by_key(Value::to_string);
             }

@@ -18,6 +18,14 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/details/kind"])
     }
 
+    /// Kubernetes does not look at a CRD again if it asks for the names that it has.
+    pub(super) fn ends_name_conflict(&self) -> bool {
+        let is_accepted = |condition: &Value| condition["type"] == "NamesAccepted" && condition["status"] == "True";
+        let has_names =
+            |one: &Value| one["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_accepted));
+        has_names(self.ours) && !has_names(self.theirs) && self.is_only_in(&["/body/status/conditions/0/"])
+    }
+
     pub(super) fn has_rule_within_scalar(&self) -> bool {
         let is_container = |schema: &Value| schema["x-kubernetes-int-or-string"] == true && schema["type"].is_string();
         all_causes(self.ours, |cause| text(&cause["message"]).contains("failed to convert to declType"))

@@ -55,6 +55,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.echoes_version_in_dry_run(),
         "A dry run does not return the `selfLink` that was sent, nor a `resourceVersion` for a new object."),
     (|m| m.deletes_definitions(), "Deleting a collection of CRDs works like deleting each of them."),
+    (|m| m.ends_name_conflict(), "A CRD that gives up a conflicting name gets `NamesAccepted` again."),
     (|m| m.has_rule_within_scalar(), "A CEL rule is refused if a schema above it has `x-kubernetes-int-or-string`."),
     (|m| m.shares_only_selectable_fields(),
         "The versions of a CRD may have equal schemas but different `selectableFields`, or the reverse."),

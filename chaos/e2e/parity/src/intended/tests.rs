@@ -60,6 +60,17 @@ fn a_pruned_field_explains_only_an_immutable_field_above_it() {
 }
 
 #[test]
+fn only_kubernetes_may_keep_a_name_conflict_and_only_with_the_same_accepted_names() {
+    let with = |status: &str, singular: &str| {
+        let conditions = json!([{"type": "NamesAccepted", "status": status}]);
+        json!({"status": {"acceptedNames": {"singular": singular}, "conditions": conditions}})
+    };
+    assert!(is_intended("get", &Value::Null, &with("True", "a"), &with("False", "a")));
+    assert!(!is_intended("get", &Value::Null, &with("True", "b"), &with("False", "a")));
+    assert!(!is_intended("get", &Value::Null, &with("False", "a"), &with("True", "a")));
+}
+
+#[test]
 fn a_keyword_that_is_zero_is_not_empty() {
     let is_empty = |schema: Value| {
         let definition = json!({"spec": {"versions": [{"schema": {"openAPIV3Schema": schema}}]}});

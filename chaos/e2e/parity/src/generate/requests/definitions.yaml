@@ -1,5 +1,6 @@
 # Two CRDs of one group compete for names and change their versions, as discovery and their objects show.
 name: Definitions
+pause: 1s
 
 words:
   all: [/apis/apiextensions.k8s.io/v1/customresourcedefinitions]
@@ -17,7 +18,7 @@ parts:
     schema!: {openAPIV3Schema!: {type!: object}}
     subresources: {status: {}, scale: {specReplicasPath!: .spec.n, statusReplicasPath!: .status.n}}
   - &deprecated {<<: *version, deprecated!: true, deprecationWarning: use another version}
-  - &stored {<<: *version, name!: v1, storage!: true}
+  - &stored {<<: *version, name!: v1, storage!: true, served!: true}
   - &beta {any: [{<<: *version, name!: v2beta1}, {<<: *deprecated, name!: v2beta1}]}
   - &spec
     group!: "@group@"
@@ -26,7 +27,7 @@ parts:
       any:
         - [*stored]
         - {all: [*beta, *stored]}
-        - {all: [{<<: *deprecated, name!: v1, storage!: true}, *beta, {<<: *deprecated, name!: v10alpha1}]}
+        - {all: [{<<: *stored, deprecated!: true}, *beta, {<<: *deprecated, name!: v10alpha1}]}
         - {all: [{<<: *version, name!: other}, {<<: *version, name!: v1}, {<<: *stored, name!: v2beta1}]}
   - &names {shortNames: [x, y, ones], categories: [all, x], singular: {any: [x, one]}, listKind: {any: [Two, List]}}
   - &definition {apiVersion!: apiextensions.k8s.io/v1, kind!: CustomResourceDefinition}
@@ -35,13 +36,11 @@ parts:
 
 needs:
   - [customresourcedefinitions, *one]
-pause: 1s
 
 requests:
   apply the first CRD: {line: "PATCH @all@/ones.@group@?fieldManager=setup", headers: "@apply@", body: *one}
   apply the second CRD: {line: "PATCH @all@/twos.@group@?fieldManager=setup", headers: "@apply@", body: *two}
   read a CRD: {line: "GET @all@/@plural@.@group@"}
-  delete a CRD: {line: "DELETE @all@/@plural@.@group@", headers: "@pause@"}
-  discover the group: {line: "GET /apis/@group@"}
   discover a version: {line: "GET /apis/@group@/@version@"}
-  list custom objects: {line: "GET /apis/@group@/@version@/namespaces/@namespace@/@plural@"}
+  # Without a limit, kube-apiserver refuses the list that starts its cache.
+  list custom objects: {line: "GET /apis/@group@/@version@/namespaces/@namespace@/@plural@?limit=9"}

@@ -53,7 +53,7 @@ struct Request {
     body: Value,
 }
 
-static TOPICS: LazyLock<[Topic; 19]> = LazyLock::new(|| {
+static TOPICS: LazyLock<[Topic; 22]> = LazyLock::new(|| {
     [
         include_str!("options.yaml"),
         include_str!("http.yaml"),
@@ -74,6 +74,9 @@ static TOPICS: LazyLock<[Topic; 19]> = LazyLock::new(|| {
         include_str!("columns.yaml"),
         include_str!("quotas.yaml"),
         include_str!("definitions.yaml"),
+        include_str!("evictions.yaml"),
+        include_str!("selectors.yaml"),
+        include_str!("pod-security.yaml"),
     ]
     .map(catalog)
 });

@@ -21,15 +21,17 @@ words:
     - "@who@.group('').resource('@resource@')@narrowed@"
     - "@who@.path('@path@')"
   path: [/version, /metrics, ""]
-  fact:
+  fact: ["@condition@", "@condition@", "@condition@", "@condition@", "@of-namespace@"]
+  of-namespace:
+    - "namespaceObject.metadata.?labels.?k.orValue('') == 'x'"
+    - "has(namespaceObject.metadata.resourceVersion) && has(namespaceObject.spec.finalizers) && namespaceObject.status.phase == 'Active'"
+  condition:
     - "@target@.check('@verb@').allowed()"
     - "@target@.check('@verb@').allowed()"
     - "@target@.check('@verb@').errored()"
     - "params == null"
     - "params != null && params.?data.?k.orValue('') == 'x'"
     - "params != null && params.metadata.name == request.name"
-    - "namespaceObject.metadata.?labels.?k.orValue('') == 'x'"
-    - "has(namespaceObject.metadata.resourceVersion) && has(namespaceObject.spec.finalizers) && namespaceObject.status.phase == 'Active'"
     - "'g' in request.userInfo.groups"
     - "request.operation == 'UPDATE'"
   about: ["(params == null ? 'none' : string(params.metadata.name))"]
@@ -47,7 +49,7 @@ parts:
     matchConstraints!:
       namespaceSelector!: {matchLabels!: {kubernetes.io/metadata.name!: "@namespace@"}}
       resourceRules!: [{apiGroups!: [""], apiVersions!: [v1], resources!: [secrets], operations!: ["*"], resourceNames: ["@name@"]}]
-    matchConditions: [{name!: c, expression!: "!(@fact@)"}]
+    matchConditions: [{name!: c, expression!: "!(@condition@)"}]
   - &reference {namespace: "@namespace@", parameterNotFoundAction!: {any: [Allow, Allow, Deny]}}
   - &named {<<: *reference, name!: "@name@"}
   - &selected {<<: *reference, selector!: {matchLabels: {k!: x}}}
