@@ -125,12 +125,13 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/metadata/finalizers"])
     }
 
+    /// Kubernetes returns the object, which is empty for an Event.
     pub(super) fn releases_in_dry_run(&self) -> bool {
         let has = |step: &Step, word| format!("{} {}", step.line, step.body).to_lowercase().contains(word);
         self.codes == (200, 200)
             && has(self.step, "dryrun")
             && self.ours["status"] == "Success"
-            && !meta::name(self.theirs).is_empty()
+            && meta::kind(self.theirs) != "Status"
             && meta::finalizers(self.theirs).is_empty()
             && self.earlier.iter().any(|step| has(step, "orphan") || has(step, "foreground"))
     }

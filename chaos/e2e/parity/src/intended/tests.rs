@@ -132,6 +132,9 @@ fn a_dry_run_is_excused_only_if_it_removes_the_garbage_collectors_last_finalizer
     };
     let dry = json!({"dryRun": ["All"]});
     assert!(is_excused(&orphaned, &dry, &[]));
+    let is_excused_for =
+        |kind| is_intended_after(&orphaned, "delete", &dry, &json!({"status": "Success"}), &json!({"kind": kind}));
+    assert!(is_excused_for("Event") && !is_excused_for("Status"));
     assert!(
         !is_excused(&orphaned, &dry, &["a/b"])
             && !is_excused(&orphaned, &json!({}), &[])
