@@ -10,6 +10,7 @@ pub mod generate;
 pub mod intended;
 pub mod level;
 pub mod node;
+mod openapi;
 mod plain;
 pub mod program;
 mod rest;

@@ -8,6 +8,7 @@
 //! - `Until: 200` repeats the request until this is the response: for what the server does in the background.
 //! - `Setup: true` repeats the request until it succeeds. Its response is neither recorded nor compared.
 //! - `Pause: 300ms` waits after the response.
+//! - `Schemas: PREFIX` keeps of an OpenAPI document only the schemas whose names begin with this.
 //! - `Encode: protobuf` sends the JSON body as client-go would, and asks for protobuf. A body that Go's types cannot
 //!   hold stays JSON.
 //! - `Differs: /pointer` names a part of the response that is not ours; the comment above says why. The test also fails
@@ -51,6 +52,7 @@ pub(crate) struct ScriptedRequest {
     pub until: Option<u16>,
     pub is_setup: bool,
     pub pause: Duration,
+    pub schemas: Option<String>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -69,9 +71,10 @@ impl Script {
         Self { about: about.to_owned(), cases: cases.map(Case::parse).collect() }
     }
 
-    /// All requests that are sent, as text.
+    /// All requests that are sent, as text. A pause is omitted, because it may equal an age that must be masked.
     pub(crate) fn requests(&self) -> String {
-        self.cases.iter().flat_map(|case| &case.request).map(String::as_str).collect::<Vec<_>>().join("\n")
+        let lines = self.cases.iter().flat_map(|case| &case.request).map(String::as_str);
+        lines.filter(|line| !line.starts_with("Pause: ")).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -124,6 +127,7 @@ impl Case {
                 ("Until", code) => asked.until = Some(code.parse().map_err(|_| malformed())?),
                 ("Setup", _) => asked.is_setup = true,
                 ("Pause", time) => asked.pause = keelstone_env::duration::parse(time).ok_or_else(malformed)?,
+                ("Schemas", prefix) => asked.schemas = Some(prefix.to_owned()),
                 ("Encode", "protobuf") => is_protobuf = true,
                 ("Differs", _) => {}
                 (name, value) => {

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use crate::{
-    plain,
+    openapi, plain,
     script::{Answer, Case, Script},
     webhook::Webhook,
 };
@@ -119,7 +119,12 @@ impl<'a> Session<'a> {
                 let value = answer.body.iter().find_map(|document| document.pointer(pointer));
                 self.variables.insert(name.clone(), value.cloned().unwrap_or_default());
             }
-            answer.body.iter_mut().for_each(|document| self.name_saved_ports(document));
+            for document in &mut answer.body {
+                self.name_saved_ports(document);
+                if let Some(prefix) = asked.schemas.as_ref().filter(|_| status.is_success()) {
+                    *document = openapi::schemas(document.take(), prefix);
+                }
+            }
             sleep(asked.pause).await;
             return Ok((!asked.is_setup).then(|| plain::answer(answer, &self.sent)));
         }

@@ -37,6 +37,8 @@ struct Topic {
     needs: Vec<(String, Value)>,
     /// The time that they need to take effect, if it is more than [`PAUSE`].
     pause: Option<String>,
+    /// The number of requests, if [`STEPS`] would take too long.
+    steps: Option<usize>,
     /// By title.
     requests: BTreeMap<String, Request>,
 }
@@ -53,7 +55,7 @@ struct Request {
     body: Value,
 }
 
-static TOPICS: LazyLock<[Topic; 22]> = LazyLock::new(|| {
+static TOPICS: LazyLock<[Topic; 30]> = LazyLock::new(|| {
     [
         include_str!("options.yaml"),
         include_str!("http.yaml"),
@@ -77,6 +79,14 @@ static TOPICS: LazyLock<[Topic; 22]> = LazyLock::new(|| {
         include_str!("evictions.yaml"),
         include_str!("selectors.yaml"),
         include_str!("pod-security.yaml"),
+        include_str!("jobs.yaml"),
+        include_str!("gates.yaml"),
+        include_str!("pod-status.yaml"),
+        include_str!("resizes.yaml"),
+        include_str!("devices.yaml"),
+        include_str!("volumes.yaml"),
+        include_str!("openapi.yaml"),
+        include_str!("rows.yaml"),
     ]
     .map(catalog)
 });
@@ -92,7 +102,8 @@ pub fn program(seed: u64) -> Program {
     let pause = topic.pause.as_deref().unwrap_or(PAUSE);
     let last = setup.pop().map(|step| step.header("Save", "start /metadata/resourceVersion").header("Pause", pause));
     setup.extend(last);
-    Program { kind: topic.name.clone(), setup, steps: (0..STEPS).filter_map(|_| topic.step(random)).collect() }
+    let steps = (0..topic.steps.unwrap_or(STEPS)).filter_map(|_| topic.step(random)).collect();
+    Program { kind: topic.name.clone(), setup, steps }
 }
 
 pub fn topic_of(seed: u64) -> String {
