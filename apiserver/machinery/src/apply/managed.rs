@@ -144,13 +144,18 @@ pub fn write(object: &mut Value, entries: Vec<Entry>) {
 }
 
 /// [`write`], together with the entries that [`read_concerned`] left unread.
-pub fn write_beside(object: &mut Value, mut entries: Vec<Entry>, mut list: Vec<Value>) {
+pub fn write_beside(object: &mut Value, mut entries: Vec<Entry>, unread: Vec<Value>) {
     for entry in &mut entries {
         strip(&mut entry.fields);
     }
     entries.retain(|entry| !entry.fields.is_empty());
     cap(&mut entries);
-    list.extend(entries.iter().map(Entry::to_value));
+    write_uncapped(object, &entries, unread);
+}
+
+/// [`write_beside`] for entries that are stripped, however many they are.
+pub fn write_uncapped(object: &mut Value, entries: &[Entry], mut list: Vec<Value>) {
+    list.extend(entries.iter().filter(|entry| !entry.fields.is_empty()).map(Entry::to_value));
     let order = ["operation", "time", "manager", "apiVersion", "subresource"];
     list.sort_by(|a, b| order.map(|key| text(a, key)).cmp(&order.map(|key| text(b, key))));
     meta::set(object, "managedFields", if list.is_empty() { Value::Null } else { Value::Array(list) });

@@ -64,7 +64,9 @@ pub fn settle_scale_by_version<'a>(object: &mut Value, replicas: &dyn Fn(&str) -
         fields: field(&api_version),
         ..owner
     }));
-    managed::write(object, entries);
+    // As in Kubernetes, only the next write to the object merges old managers. An update leaves the number one owner, so
+    // this exceeds their limit by one at most.
+    managed::write_uncapped(object, &entries, Vec::new());
 }
 
 #[cfg(test)]
