@@ -49,7 +49,12 @@ fn invalid_if_any(name: &str, causes: Causes) -> ApiResult<()> {
 /// by scheduling gates; 422 if it changes an annotation that is fixed.
 pub fn apply(binding: &Value, pod: &mut Value, now_unix_s: i64) -> ApiResult<()> {
     let name = meta::name(pod).to_owned();
-    refuse(binding, pod, &name).map_or(Ok(()), |message| Err(conflict(&name, &message)))?;
+    for (resource, refusal) in [("pods", failed_precondition(binding, pod)), ("pods/binding", refuse(pod, &name))] {
+        if let Some(message) = refusal {
+            let resource = GroupResource { group: String::new(), resource: resource.into() };
+            return Err(ApiStatus::conflict(&resource, &name, &message));
+        }
+    }
     if let Some(spec) = child(pod, "spec") {
         set(spec, "nodeName", text(binding, "target.name"));
     }
@@ -76,8 +81,7 @@ pub fn apply(binding: &Value, pod: &mut Value, now_unix_s: i64) -> ApiResult<()>
     Ok(())
 }
 
-/// Why the pod cannot be bound.
-fn refuse(binding: &Value, pod: &Value, name: &str) -> Option<String> {
+fn failed_precondition(binding: &Value, pod: &Value) -> Option<String> {
     for (key, what) in [("uid", "UID"), ("resourceVersion", "ResourceVersion")] {
         let path = format!("metadata.{key}");
         let (wanted, is) = (text(binding, &path), text(pod, &path));
@@ -85,6 +89,11 @@ fn refuse(binding: &Value, pod: &Value, name: &str) -> Option<String> {
             return Some(format!("Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {is}"));
         }
     }
+    None
+}
+
+/// Why the pod cannot be bound.
+fn refuse(pod: &Value, name: &str) -> Option<String> {
     let node = text(pod, "spec.nodeName");
     if has(pod, "metadata.deletionTimestamp") {
         Some(format!("pod {name} is being deleted, cannot be assigned to a host"))
@@ -95,10 +104,6 @@ fn refuse(binding: &Value, pod: &Value, name: &str) -> Option<String> {
     } else {
         None
     }
-}
-
-fn conflict(name: &str, message: &str) -> ApiStatus {
-    ApiStatus::conflict(&GroupResource { group: String::new(), resource: "pods/binding".into() }, name, message)
 }
 
 #[cfg(test)]

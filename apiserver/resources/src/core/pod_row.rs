@@ -116,7 +116,7 @@ fn init_containers(pod: &Value, summary: &mut Summary, sidecars: &mut Restarts) 
 }
 
 fn containers(pod: &Value, summary: &mut Summary) {
-    let mut any_running = false;
+    let (mut any_running, mut failure) = (false, None);
     for container in items(pod, "status.containerStatuses").iter().rev() {
         summary.restarts.add(container);
         let terminated = at(container, "state.terminated");
@@ -125,14 +125,24 @@ fn containers(pod: &Value, summary: &mut Summary) {
             summary.reason = waiting.to_owned();
         } else if !terminated.is_null() {
             summary.reason = ended(terminated);
+            if int(terminated, "exitCode").unwrap_or(0) != 0 {
+                failure = Some(summary.reason.clone());
+            }
         } else if flag(container, "ready") && has(container, "state.running") {
             any_running = true;
             summary.ready += 1;
         }
     }
     // One container that completed does not make a pod with others completed.
-    if summary.reason == "Completed" && any_running {
-        summary.reason = if condition_is_true(pod, "Ready") { "Running" } else { "NotReady" }.into();
+    if summary.reason != "Completed" {
+        return;
+    }
+    if any_running && condition_is_true(pod, "Ready") {
+        summary.reason = "Running".into();
+    } else if let Some(failure) = failure {
+        summary.reason = failure;
+    } else if any_running {
+        summary.reason = "NotReady".into();
     }
 }
 
