@@ -1,5 +1,7 @@
 //! The schema as the OpenAPI documents show it.
 
+use std::iter::once;
+
 use serde_json::{json, Value};
 
 const METADATA: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
@@ -12,6 +14,8 @@ pub fn published(schema: &Value, is_v2: bool) -> Value {
     }
     if is_v2 {
         simplify(&mut out);
+    } else {
+        walk(&mut out, &mut spell_out_int_or_string);
     }
     walk(&mut out, &mut |part| {
         if part["x-kubernetes-embedded-resource"] == true
@@ -25,6 +29,23 @@ pub fn published(schema: &Value, is_v2: bool) -> Value {
     });
     add_meta(&mut out, is_v2);
     out
+}
+
+/// For clients that do not know the extension.
+fn spell_out_int_or_string(schema: &mut Value) {
+    if schema["x-kubernetes-int-or-string"] != true {
+        return;
+    }
+    let types = json!([{"type": "integer"}, {"type": "string"}]);
+    if schema["anyOf"] == types || schema["allOf"][0]["anyOf"] == types {
+        return;
+    }
+    if schema["anyOf"].is_null() {
+        schema["anyOf"] = types;
+    } else {
+        let others = schema["allOf"].as_array().cloned().unwrap_or_default();
+        schema["allOf"] = once(json!({"anyOf": types})).chain(others).collect();
+    }
 }
 
 fn add_meta(schema: &mut Value, is_v2: bool) {
@@ -60,10 +81,11 @@ fn simplify(schema: &mut Value) {
     walk(schema, &mut |part| {
         let is_nullable = |schema: &Value| schema["nullable"] == true;
         let keeps = part["x-kubernetes-preserve-unknown-fields"] == true;
-        let fields = part["properties"].as_object().cloned().unwrap_or_default();
+        let loses_fields = keeps || is_nullable(part);
+        let fields = part["properties"].as_object().filter(|_| !loses_fields).cloned().unwrap_or_default();
         let entries_may_be_null = is_nullable(&part["additionalProperties"]);
         let Some(map) = part.as_object_mut() else { return };
-        for name in ["allOf", "anyOf", "oneOf", "not"] {
+        for name in ["allOf", "anyOf", "oneOf", "not", "default"] {
             map.remove(name);
         }
         if let Some(required) = map.get_mut("required").and_then(Value::as_array_mut) {
@@ -75,7 +97,7 @@ fn simplify(schema: &mut Value) {
             }
         }
         let may_be_null = map.remove("nullable") == Some(Value::Bool(true));
-        if may_be_null || keeps {
+        if loses_fields {
             map.remove("items");
             map.remove("properties");
         }

@@ -209,6 +209,11 @@ impl TypeFacts {
         self.fields.get(name).or_else(|| self.fields.get(ANY_ENTRY))
     }
 
+    /// Whether the field has `patchStrategy: replace`. Only one has it, and [`FieldFacts`] is closed to new fields.
+    pub(crate) fn is_replaced_by_patch(&self, field: &str) -> bool {
+        field == "selector" && self.name == "policy.v1.PodDisruptionBudgetSpec"
+    }
+
     /// The type's name in OpenAPI documents: `io.k8s.api.core.v1.Pod`.
     pub fn openapi_name(&self) -> String {
         let module = match self.name.split('.').next() {

@@ -4,7 +4,7 @@
 //! `I number kind` an inlined struct. Kinds: `string`, `int32`, `quantity` ...; `@core.v1.PodSpec` a struct;
 //! the prefixes `?` pointer, `[]` list, `{}` map by strings, `<>` a named list, `|bool` and `|[]` a struct or a boolean or list
 //! in its place. Flags: `req`, `omit`, `list=`,
-//! `keys=`, `map=`, `struct=`, `patch=`, `mergekey=`, `enum=a|b` (`+` for a space), and last `default=` with JSON.
+//! `keys=`, `map=`, `struct=`, `patch=`, `mergekey=`, `enum=a|b` (`~` for a space), and last `default=` with JSON.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ fn field(facts: &mut Facts, current: Option<usize>, rest: &str) -> Result<(), St
                 out.retain_keys = value.contains("retainKeys");
             }
             "mergekey" => out.merge_key = Some(value.to_owned()),
-            "enum" => out.enumeration = value.split('|').map(|v| v.replace('+', " ")).collect(),
+            "enum" => out.enumeration = value.split('|').map(|v| v.replace('~', " ")).collect(),
             _ => return Err(rest.to_owned()),
         }
     }

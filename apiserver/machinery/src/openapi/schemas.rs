@@ -41,6 +41,14 @@ impl Version {
         };
         json!({ "$ref": format!("{prefix}{name}") })
     }
+
+    /// Version 3 ignores all other keywords of a reference, so a field's reference is wrapped.
+    fn describable(self, schema: Value) -> Value {
+        if self == Version::V3 && schema.get("$ref").is_some() {
+            return json!({ "allOf": [schema] });
+        }
+        schema
+    }
 }
 
 /// Collects types and what they refer to.
@@ -77,7 +85,7 @@ impl Schemas {
         let mut meta = |name: &str| {
             let id = self.facts.by_name(name)?;
             self.add(id);
-            Some(self.version.reference(&self.facts.get(id).openapi_name()))
+            Some(self.version.describable(self.version.reference(&self.facts.get(id).openapi_name())))
         };
         let (_, list_metadata) = (meta("meta.v1.ObjectMeta"), meta("meta.v1.ListMeta"));
         let group: Vec<&str> = info.group.rsplit('.').collect();
@@ -126,7 +134,7 @@ impl Schemas {
         }
         let mut required = Vec::new();
         for (name, field) in &ty.fields {
-            properties.insert(name.clone(), self.property(name, field, docs));
+            properties.insert(name.clone(), self.property(ty, name, field, docs));
             if field.required {
                 required.push(Value::from(name.as_str()));
             }
@@ -152,11 +160,8 @@ impl Schemas {
         self.out.insert(name, schema);
     }
 
-    fn property(&mut self, name: &str, field: &FieldFacts, docs: Option<&TypeDocs>) -> Value {
-        let mut schema = self.shape(&field.shape);
-        if self.version == Version::V3 && schema.get("$ref").is_some() {
-            schema = json!({ "allOf": [schema] });
-        }
+    fn property(&mut self, ty: &TypeFacts, name: &str, field: &FieldFacts, docs: Option<&TypeDocs>) -> Value {
+        let mut schema = self.version.describable(self.shape(&field.shape));
         let of_list = match name {
             "items" => Some("The objects of the list."),
             "metadata" => Some("Metadata of the list: its resourceVersion, and how to go on."),
@@ -169,11 +174,16 @@ impl Schemas {
         if let Some(text) = text {
             schema["description"] = Value::from(text);
         }
-        if let Some(default) = &field.default {
+        if let Some(default) = field.default.as_ref().filter(|_| self.version == Version::V3) {
             schema["default"] = default.clone();
         }
-        if !field.enumeration.is_empty() && matches!(field.shape, Shape::String) {
-            schema["enum"] = field.enumeration.iter().map(String::as_str).collect();
+        if !field.enumeration.is_empty() {
+            let value = match field.shape {
+                Shape::List(_) => &mut schema["items"],
+                Shape::Map(_) => &mut schema["additionalProperties"],
+                _ => &mut schema,
+            };
+            value["enum"] = field.enumeration.iter().map(String::as_str).collect();
         }
         if matches!(field.shape, Shape::List(_)) {
             let list = match field.list {
@@ -193,6 +203,8 @@ impl Schemas {
             (true, true) => "merge,retainKeys",
             (true, false) => "merge",
             (false, true) => "retainKeys",
+            // Without it, kubectl would send only the changed part of a value that the patch replaces.
+            (false, false) if ty.is_replaced_by_patch(name) => "replace",
             (false, false) => "",
         };
         if !strategy.is_empty() {

@@ -131,8 +131,7 @@ impl Merger {
                 original.insert(key.to_owned(), zeros::always_written(field).unwrap_or_default());
             }
         }
-        // The only field with the strategy `replace`.
-        let is_replaced = matches!(schema, Schema::Struct(ty) if ty.name == "policy.v1.PodDisruptionBudgetSpec");
+        let is_replaced = matches!(schema, Schema::Struct(ty) if ty.is_replaced_by_patch(key));
         match (original.get_mut(key), value) {
             (Some(whole @ Value::Object(_)), Value::Object(_)) if is_replaced => {
                 whole.clone_from(value);

@@ -14,6 +14,7 @@ static INFO: ResourceInfo = ResourceInfo {
     kind: "MutatingAdmissionPolicy",
     plural: "mutatingadmissionpolicies",
     singular: "mutatingadmissionpolicy",
+    categories: &["api-extensions"],
     ..strategy::CLUSTER_WIDE
 };
 

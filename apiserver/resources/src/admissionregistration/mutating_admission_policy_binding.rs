@@ -10,6 +10,7 @@ static INFO: ResourceInfo = ResourceInfo {
     kind: "MutatingAdmissionPolicyBinding",
     plural: "mutatingadmissionpolicybindings",
     singular: "mutatingadmissionpolicybinding",
+    categories: &["api-extensions"],
     ..strategy::CLUSTER_WIDE
 };
 

@@ -12,6 +12,7 @@ static INFO: ResourceInfo = ResourceInfo {
     kind: "MutatingWebhookConfiguration",
     plural: "mutatingwebhookconfigurations",
     singular: "mutatingwebhookconfiguration",
+    categories: &["api-extensions"],
     ..strategy::CLUSTER_WIDE
 };
 

@@ -18,6 +18,7 @@ static INFO: ResourceInfo = ResourceInfo {
     kind: "ValidatingAdmissionPolicy",
     plural: "validatingadmissionpolicies",
     singular: "validatingadmissionpolicy",
+    categories: &["api-extensions"],
     subresources: SUBRESOURCES,
     ..strategy::CLUSTER_WIDE
 };

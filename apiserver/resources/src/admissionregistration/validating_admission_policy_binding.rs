@@ -14,6 +14,7 @@ static INFO: ResourceInfo = ResourceInfo {
     kind: "ValidatingAdmissionPolicyBinding",
     plural: "validatingadmissionpolicybindings",
     singular: "validatingadmissionpolicybinding",
+    categories: &["api-extensions"],
     ..strategy::CLUSTER_WIDE
 };
 

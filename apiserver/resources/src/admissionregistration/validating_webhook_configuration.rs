@@ -11,6 +11,7 @@ static INFO: ResourceInfo = ResourceInfo {
     kind: "ValidatingWebhookConfiguration",
     plural: "validatingwebhookconfigurations",
     singular: "validatingwebhookconfiguration",
+    categories: &["api-extensions"],
     ..strategy::CLUSTER_WIDE
 };
 

@@ -149,7 +149,7 @@ fn field_line(
     }
     let values = enumeration(scope, &field.go_type);
     if !values.is_empty() {
-        let _ = write!(line, " enum={}", values.join("|").replace(' ', "+"));
+        let _ = write!(line, " enum={}", values.join("|").replace(' ', "~"));
     }
     // Last, because the value may hold spaces.
     if let Some(value) = marker_values(&field.markers, "default").last() {
@@ -166,16 +166,21 @@ fn default_value(scope: &Scope, value: &str) -> Result<String, String> {
     constant.map(|c| format!("\"{c}\"")).ok_or_else(|| format!("const {name} is unknown"))
 }
 
-/// The values of an enumeration's type (or of the items of a list of one).
+/// The values of an enumeration's type (or of the items of a list or map of one).
 fn enumeration(scope: &Scope, go_type: &str) -> Vec<String> {
-    let name = go_type.trim_start_matches('*').trim_start_matches("[]");
+    let name = go_type.rsplit([']', '*']).next().unwrap_or_default();
     let Some((package, name)) = scope.resolve(name) else { return Vec::new() };
+    let scope = scope.in_package(&package);
     let Some(package) = scope.packages.get(&package) else { return Vec::new() };
     if !package.types.get(&name).is_some_and(|decl| marked(&decl.markers, "enum")) {
         return Vec::new();
     }
     let names = package.consts_of.get(&name).map_or(&[][..], Vec::as_slice);
-    let mut values: Vec<String> = names.iter().map(|n| package.consts[n].clone()).collect();
+    let value = |name: &String| match scope.resolve(name) {
+        Some((other, name)) => scope.packages[&other].consts[&name].clone(),
+        None => package.consts[name].clone(),
+    };
+    let mut values: Vec<String> = names.iter().map(value).collect();
     values.sort();
     values.dedup();
     values

@@ -11,7 +11,7 @@ pub struct Package {
     pub group: String,
     /// Its kinds are only wanted where another package refers to them.
     pub referred_only: bool,
-    /// String consts: value by name, and the names of each type's consts.
+    /// String consts: value by name, and the names of each type's consts, which may be in an imported package.
     pub consts: BTreeMap<String, String>,
     pub consts_of: BTreeMap<String, Vec<String>>,
 }
@@ -76,18 +76,26 @@ fn imports<'a>(lines: &mut impl Iterator<Item = &'a str>, package: &mut Package)
     }
 }
 
-/// `Name Type = "value"` or `Name = "value"`.
+/// `Name Type = "value"`, `Name = "value"`, `Name = Type("value")` or `Name = Type(package.Other)`.
 fn constant(line: &str, package: &mut Package) {
     let Some((left, right)) = line.split_once('=') else { return };
     let mut words = left.split_whitespace();
     let (Some(name), type_name) = (words.next(), words.next()) else { return };
-    let Some(value) = right.trim().strip_prefix('"').and_then(|v| v.split('"').next()) else { return };
-    if name == "GroupName" {
-        value.clone_into(&mut package.group);
+    let conversion = right.trim().strip_suffix(')').and_then(|call| call.split_once('('));
+    let (type_name, right) = match conversion.filter(|(called, _)| called.chars().all(char::is_alphanumeric)) {
+        Some((called, argument)) => (Some(called), argument),
+        None => (type_name, right.trim()),
+    };
+    let value = right.strip_prefix('"').and_then(|v| v.split('"').next());
+    if let Some(value) = value {
+        if name == "GroupName" {
+            value.clone_into(&mut package.group);
+        }
+        package.consts.insert(name.to_owned(), value.to_owned());
     }
-    package.consts.insert(name.to_owned(), value.to_owned());
     if let Some(type_name) = type_name {
-        package.consts_of.entry(type_name.to_owned()).or_default().push(name.to_owned());
+        let source = if value.is_some() { name } else { right };
+        package.consts_of.entry(type_name.to_owned()).or_default().push(source.to_owned());
     }
 }
 
@@ -167,7 +175,8 @@ type Color string
 const (
 	// red.
 	Red Color = "Red"
-	Blue Color = "Blue"
+	Blue = Color("Blue")
+	Green = Color(metav1.Green)
 )
 
 // A thing.
@@ -187,7 +196,7 @@ type Thing struct {
         parse(SOURCE, &mut package);
         assert_eq!(package.group, "apps");
         assert_eq!(package.imports["metav1"], "k8s.io/apimachinery/pkg/apis/meta/v1");
-        assert_eq!(package.consts_of["Color"], ["Red", "Blue"]);
+        assert_eq!(package.consts_of["Color"], ["Red", "Blue", "metav1.Green"]);
         assert!(marked(&package.types["Color"].markers, "enum"));
         let Body::Struct(fields) = &package.types["Thing"].body else { panic!("no struct") };
         assert_eq!((fields[0].name.as_str(), fields[0].go_type.as_str()), ("", "metav1.TypeMeta"));
