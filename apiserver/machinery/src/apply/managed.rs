@@ -199,8 +199,10 @@ fn cap(entries: &mut Vec<Entry>) {
         return;
     }
     let mut updates: Vec<Entry> = entries.extract_if(.., |entry| !entry.applied).collect();
-    // The result of earlier merges comes first, so that a version never gets a second one.
-    updates.sort_by(|a, b| (a.manager != ANCIENT, &a.time, a.owner()).cmp(&(b.manager != ANCIENT, &b.time, b.owner())));
+    // The result of earlier merges comes first, so that a version never gets a second one. Kubernetes keeps no time for a
+    // write to `scale`, so that counts as the oldest.
+    let age = |entry: &Entry| (entry.manager != ANCIENT, (entry.subresource != "scale").then(|| entry.time.clone()));
+    updates.sort_by(|a, b| (age(a), a.owner()).cmp(&(age(b), b.owner())));
     let mut oldest = BTreeMap::<String, Entry>::new();
     for entry in updates {
         match oldest.get_mut(&entry.api_version) {
