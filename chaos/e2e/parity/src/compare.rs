@@ -214,6 +214,7 @@ mod tests {
         let answer = |code, message| Answer { code, headers: Vec::new(), body: vec![json!({"message": message})] };
         assert!(has_timed_out(&answer(504, "")));
         assert!(has_timed_out(&answer(500, "Internal error occurred: resource quota evaluation timed out")));
+        assert!(has_timed_out(&answer(503, "the store cannot be read or written (no answer)")));
         assert!(!has_timed_out(&answer(500, "resource name may not be empty")));
     }
 }

@@ -80,7 +80,7 @@ pub(crate) fn failure(error: ClientError) -> io::Error {
 
 /// Such a response says that the machine is busy, and nothing about the request.
 pub(crate) fn is_timeout(code: u16, message: &str) -> bool {
-    code == 504 || ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words))
+    code == 504 || ["timed out", "deadline exceeded", "(no answer)"].iter().any(|words| message.contains(words))
 }
 
 /// Any number picks an item, unless there is none.
