@@ -103,18 +103,18 @@ pub fn gets_node_ports(spec: &Value) -> bool {
     }
 }
 
-/// Gives ports without a node port the one that the port of the same name had, if no other has it now. A load balancer
-/// that allocates no node ports gives up those that the update omits.
+/// Gives ports without a node port the one that the port of the same name had, unless the update gives it to another.
+/// Ports that shared one keep sharing it. A load balancer that allocates no node ports gives up those that the update omits.
 pub fn keep_node_ports(spec: &mut Value, old_spec: &Value) {
     if !gets_node_ports(spec) || !gets_node_ports(old_spec) {
         return;
     }
-    let mut used: BTreeSet<i64> = &node_ports(spec) & &node_ports(old_spec);
+    let used: BTreeSet<i64> = &node_ports(spec) & &node_ports(old_spec);
     // Of several ports without a name the last one counts.
     let before: BTreeMap<&str, i64> =
         items(old_spec, "ports").iter().map(|port| (text(port, "name"), int(port, "nodePort").unwrap_or(0))).collect();
     for port in items_mut(spec, "ports").filter(|port| int(port, "nodePort").unwrap_or(0) == 0) {
-        if let Some(number) = before.get(text(port, "name")).filter(|number| **number != 0 && used.insert(**number)) {
+        if let Some(number) = before.get(text(port, "name")).filter(|number| **number != 0 && !used.contains(number)) {
             set(port, "nodePort", *number);
         }
     }

@@ -29,6 +29,10 @@ requests:
   read the ports: {line: "GET @all@/a", headers: "@saving@"}
   replace the first Service: {line: "PUT @all@/a?fieldManager=one", headers: "@yaml@\n@saving@", body: "@a@"}
   try to replace the first Service: {line: "PUT @all@/a?@as@", headers: "@yaml@", body: "@a@"}
+  replace the first Service without its node ports:
+    line: PUT @all@/a?fieldManager=one
+    headers: "@saving@"
+    body: {metadata!: {name!: a}, spec!: {type!: NodePort, ports!: *ports}}
   apply the first Service: {line: "PATCH @all@/a?fieldManager=two&force=true", headers: "Content-Type: application/apply-patch+yaml", body: "@a@"}
   create the second Service: {line: "POST @all@?@as@", headers: "@yaml@", body: "@b@"}
   replace the second Service: {line: "PUT @all@/b?@as@", headers: "@yaml@", body: "@b@"}
