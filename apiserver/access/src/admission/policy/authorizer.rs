@@ -1,7 +1,7 @@
 use keelstone_cel::{Authorizer, Decision, Question, Target};
 use keelstone_machinery::selector::{FieldSelector, LabelSelector};
 
-use crate::{authz::Authorize, Attributes, User};
+use crate::{authz::Authorize, user::ALL_AUTHENTICATED, Attributes, User};
 
 /// Answers what expressions ask about the rights of a request's user, or of service accounts.
 pub struct PolicyAuthorizer<'a> {
@@ -12,7 +12,12 @@ pub struct PolicyAuthorizer<'a> {
 impl Authorizer for PolicyAuthorizer<'_> {
     fn check(&self, question: &Question) -> Decision {
         let user = match &question.service_account {
-            Some((namespace, name)) => User::service_account(namespace, name, ""),
+            Some((namespace, name)) => {
+                // Nobody has authenticated as this account, so Kubernetes does not give it that group.
+                let mut account = User::service_account(namespace, name, "");
+                account.groups.retain(|group| group != ALL_AUTHENTICATED);
+                account
+            }
             None => self.user.clone(),
         };
         let asked = match &question.on {
