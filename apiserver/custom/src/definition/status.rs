@@ -111,13 +111,15 @@ fn settle_names(definition: &mut Value, taken: &(BTreeSet<String>, BTreeSet<Stri
     if !names.is_object() {
         names = json!({});
     }
+    // A status in which `listKind` has become the kind that a conflict left in place could not be stored.
+    let kinds = &taken.1 | &names_in_use(definition).1;
     let mut conflict: Option<(&str, String)> = None;
     for (name, taken, reason) in [
         ("plural", &taken.0, "PluralConflict"),
         ("singular", &taken.0, "SingularConflict"),
         ("shortNames", &taken.0, "ShortNamesConflict"),
-        ("kind", &taken.1, "KindConflict"),
-        ("listKind", &taken.1, "ListKindConflict"),
+        ("kind", &kinds, "KindConflict"),
+        ("listKind", &kinds, "ListKindConflict"),
     ] {
         let mine: Vec<&str> = match &names[name] {
             Value::Array(list) => list.iter().filter_map(Value::as_str).collect(),
@@ -164,6 +166,16 @@ fn set(names: &mut Value, name: &str, value: &Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_list_cannot_take_the_kind_that_a_conflict_leaves_in_place() {
+        let accepted = json!({"plural": "twos", "kind": "Two", "listKind": "TwoList"});
+        let names = json!({"plural": "twos", "kind": "One", "listKind": "Two"});
+        let mut definition = json!({"spec": {"names": names}, "status": {"acceptedNames": accepted}});
+        settle(&mut definition, &(BTreeSet::new(), ["One".into()].into()), "2026-01-01T00:00:00Z");
+        assert_eq!(definition["status"]["acceptedNames"], accepted);
+        assert_eq!(condition(&definition, "NamesAccepted").unwrap()["reason"], "ListKindConflict");
+    }
 
     fn definition(kind: &str, short: &str) -> Value {
         let plural = format!("{}s", kind.to_lowercase());

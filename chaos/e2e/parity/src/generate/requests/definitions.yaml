@@ -29,10 +29,11 @@ parts:
         - {all: [*beta, *stored]}
         - {all: [{<<: *stored, deprecated!: true}, *beta, {<<: *deprecated, name!: v10alpha1}]}
         - {all: [{<<: *version, name!: other}, {<<: *version, name!: v1}, {<<: *stored, name!: v2beta1}]}
-  - &names {shortNames: [x, y, ones], categories: [all, x], singular: {any: [x, one]}, listKind: {any: [Two, List]}}
+  # Without a short name, a CRD that has given up a conflicting one would never be established in Kubernetes.
+  - &names {shortNames!: [x, y, z, ones], categories: [all, x], singular: {any: [x, one]}, listKind: {any: [Two, OneList, List]}}
   - &definition {apiVersion!: apiextensions.k8s.io/v1, kind!: CustomResourceDefinition}
-  - &one {<<: *definition, metadata!: {name!: "ones.@group@"}, spec!: {<<: *spec, names!: {shortNames: [x, y], plural!: ones, kind!: One}}}
-  - &two {<<: *definition, metadata!: {name!: "twos.@group@"}, spec!: {<<: *spec, names!: {any: [{plural!: twos, kind!: Two}, {<<: *names, plural!: twos, kind!: {any: [Two, Two, One]}}]}}}
+  - &one {<<: *definition, metadata!: {name!: "ones.@group@"}, spec!: {<<: *spec, names!: {shortNames!: {all: [x, y]}, plural!: ones, kind!: One}}}
+  - &two {<<: *definition, metadata!: {name!: "twos.@group@"}, spec!: {<<: *spec, names!: {any: [{plural!: twos, kind!: Two, shortNames!: [z]}, {<<: *names, plural!: twos, kind!: {any: [Two, Two, One]}}]}}}
 
 needs:
   - [customresourcedefinitions, *one]
