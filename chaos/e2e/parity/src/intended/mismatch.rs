@@ -47,6 +47,14 @@ pub(crate) struct Mismatch<'a> {
 }
 
 impl Mismatch<'_> {
+    pub(super) fn refuses_in_preferred_type(&self) -> bool {
+        let has_choice =
+            |header: &String| header.starts_with("Accept:") && header.contains("as=") && header.contains(',');
+        let is_type =
+            |one: &Difference| one.at == "/headers" && one.theirs == Some(json!(["content-type: application/yaml"]));
+        self.codes.0 >= 400 && self.step.headers.iter().any(has_choice) && self.differences.iter().all(is_type)
+    }
+
     pub(super) fn spoils_metadata_by_status(&self) -> bool {
         // Validating admission comes after the validation, but the mutating webhooks `a` and `b` come before it.
         let says = |words: &str| text(&self.theirs["message"]).contains(words);

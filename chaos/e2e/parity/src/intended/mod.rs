@@ -45,6 +45,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "`2.0` counts as `2` in a merge key, in a custom object's replicas, ratcheting, CEL rules and integers from 2^53 on, \
          and in immutable raw data."),
     (|m| m.respells_raw_number(), "A patch of another field does not rewrite a stored `2.0` in raw data as `2`."),
+    (|m| m.refuses_in_preferred_type(), "An error is in JSON if the client prefers a Table or metadata in JSON."),
     (|m| m.owns_added_hosts(), HOSTS),
     (|m| m.hides_traffic_policy(), EXTERNAL),
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),

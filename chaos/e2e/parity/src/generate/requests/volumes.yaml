@@ -17,7 +17,7 @@ parts:
   - &claim {accessModes!: [ReadWriteOnce], resources!: {requests!: {storage!: 2Gi}}}
   - &source
     any:
-      - {kind!: PersistentVolumeClaim, name!: *xy, apiGroup: ""}
+      - {kind!: PersistentVolumeClaim, name!: *xy}
       - {kind!: VolumeSnapshot, name!: *xy, apiGroup!: snapshot.storage.k8s.io}
       - {kind!: Thing, name!: *xy, apiGroup: example.com}
   - &affinity {required!: {nodeSelectorTerms!: [{matchExpressions!: [{key!: "@zone@", operator!: In, values!: [*xy]}]}]}}
