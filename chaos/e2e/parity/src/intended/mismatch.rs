@@ -155,6 +155,11 @@ impl Mismatch<'_> {
         self.differences.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none())
     }
 
+    pub(super) fn counts_empty_lifecycle(&self) -> bool {
+        let of_template = "/body/metadata/annotations/deprecated.daemonset.template.generation";
+        self.has_sent(r#""lifecycle":{}"#) && self.is_only_in(&[GENERATION, of_template])
+    }
+
     pub(super) fn refuses_empty_lifecycle(&self) -> bool {
         let is_empty = |cause: &Value| {
             let at = pointer_to(text(&cause["field"]));

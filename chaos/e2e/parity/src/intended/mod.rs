@@ -62,7 +62,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The versions of a CRD may have equal schemas but different `selectableFields`, or the reverse."),
     (|m| m.has_empty_keyword(),
         "The root of a schema may have empty keywords, such as `definitions: {}`, also with the subresource `status`."),
-    (|m| m.owns_empty_lifecycle() || m.refuses_empty_lifecycle(), LIFECYCLE),
+    (|m| m.owns_empty_lifecycle() || m.counts_empty_lifecycle() || m.refuses_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
     (|m| m.reports_raw_duplicate(), "A duplicate key within a raw field is reported, because only one value is stored."),
     (|m| m.repeats_schema(),
