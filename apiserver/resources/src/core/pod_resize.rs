@@ -50,11 +50,8 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
         check::forbidden(causes, "spec", "Pod running on node without support for resize");
     }
     check_kept(at(new, "spec"), at(old, "spec"), "spec", causes);
-    let has_amounts = ["spec.resources.requests", "spec.resources.limits"].iter().any(|list| !is_empty(new, list));
-    let adds_nothing = has(new, "spec.resources") && !has(old, "spec.resources") && !has_amounts;
-    let changes_more = !check::same(&fixed(at(new, "spec")), &fixed(at(old, "spec")));
     // Claims of the pod itself have an error of their own.
-    if is_empty(new, "spec.resources.claims") && (adds_nothing || changes_more) {
+    if is_empty(new, "spec.resources.claims") && !check::same(&fixed(at(new, "spec")), &fixed(at(old, "spec"))) {
         check::forbidden(causes, "spec", ONLY);
     }
     let known = causes.len();
@@ -78,6 +75,11 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
                 check::forbidden(causes, &path, detail);
             }
         }
+    }
+    // Kubernetes reports this only if nothing else is wrong.
+    let has_amounts = ["spec.resources.requests", "spec.resources.limits"].iter().any(|list| !is_empty(new, list));
+    if causes.is_empty() && has(new, "spec.resources") && !has(old, "spec.resources") && !has_amounts {
+        check::forbidden(causes, "spec", ONLY);
     }
 }
 

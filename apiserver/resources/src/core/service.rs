@@ -376,9 +376,11 @@ mod tests {
     #[test]
     fn updates_keep_what_was_allocated() {
         let mut old = created(json!({"spec": {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30001}]}}));
+        old["spec"]["ports"][0]["name"] = "a".into();
         old["spec"]["clusterIP"] = "10.0.0.5".into();
         old["spec"]["clusterIPs"] = json!(["10.0.0.5"]);
-        let mut new = json!({"spec": {"type": "NodePort", "ports": [{"port": 80}, {"port": 81}]}});
+        let mut new =
+            json!({"spec": {"type": "NodePort", "ports": [{"name": "a", "port": 80}, {"name": "b", "port": 81}]}});
         Services.default(&mut new);
         Services.prepare_for_update(&context(""), &mut new, &old);
         assert_eq!(new["spec"]["clusterIP"], "10.0.0.5");
