@@ -191,7 +191,12 @@ impl Step {
                 for list in lists(values) {
                     let list = list?;
                     let to = to.map_or(Some(list.len()), |to| position(list, to))?;
-                    found.extend(list.get(position(list, *from)?..to)?.iter().step_by(*stride));
+                    let from = position(list, *from)?;
+                    // As in Kubernetes, an empty slice may be out of range, and hides the lists after it.
+                    if from == to {
+                        break;
+                    }
+                    found.extend(list.get(from..to)?.iter().step_by(*stride));
                 }
             }
             Step::Union(steps) => {
@@ -310,6 +315,14 @@ mod tests {
         for wrong in [".a[", ".a[x]", ".a[?(@.b==)]", ".a..", ".a]b["] {
             assert!(JsonPath::read(wrong).is_none() || wrong == ".a]b[", "{wrong}");
         }
+    }
+
+    #[test]
+    fn an_empty_slice_hides_the_lists_after_it() {
+        let object = json!({"lists": [[1, 2], [3], [4, 5]]});
+        let find = |path| json!(JsonPath::read(path).unwrap().find(&object));
+        assert_eq!(find(".lists[*][1:]"), json!([2]));
+        assert_eq!(find(".lists[0][7:7,0]"), json!([1]));
     }
 
     #[test]
