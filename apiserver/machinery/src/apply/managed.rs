@@ -153,9 +153,9 @@ pub fn write_beside(object: &mut Value, mut entries: Vec<Entry>, unread: Vec<Val
     write_uncapped(object, &entries, unread);
 }
 
-/// [`write_beside`] for entries that are stripped, however many they are.
+/// [`write_beside`] for entries that are stripped and not empty, however many they are.
 pub fn write_uncapped(object: &mut Value, entries: &[Entry], mut list: Vec<Value>) {
-    list.extend(entries.iter().filter(|entry| !entry.fields.is_empty()).map(Entry::to_value));
+    list.extend(entries.iter().map(Entry::to_value));
     let order = ["operation", "time", "manager", "apiVersion", "subresource"];
     list.sort_by(|a, b| order.map(|key| text(a, key)).cmp(&order.map(|key| text(b, key))));
     meta::set(object, "managedFields", if list.is_empty() { Value::Null } else { Value::Array(list) });
@@ -199,10 +199,8 @@ fn cap(entries: &mut Vec<Entry>) {
         return;
     }
     let mut updates: Vec<Entry> = entries.extract_if(.., |entry| !entry.applied).collect();
-    // The result of earlier merges comes first, so that a version never gets a second one. Kubernetes keeps no time for a
-    // write to `scale`, so that counts as the oldest.
-    let age = |entry: &Entry| (entry.manager != ANCIENT, (entry.subresource != "scale").then(|| entry.time.clone()));
-    updates.sort_by(|a, b| (age(a), a.owner()).cmp(&(age(b), b.owner())));
+    // The result of earlier merges comes first, so that a version never gets a second one.
+    updates.sort_by(|a, b| (a.manager != ANCIENT, &a.time, a.owner()).cmp(&(b.manager != ANCIENT, &b.time, b.owner())));
     let mut oldest = BTreeMap::<String, Entry>::new();
     for entry in updates {
         match oldest.get_mut(&entry.api_version) {

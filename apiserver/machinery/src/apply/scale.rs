@@ -59,8 +59,11 @@ pub fn settle_scale_by_version<'a>(object: &mut Value, replicas: &dyn Fn(&str) -
             None => entry.fields.subtract(&field(&entry.api_version)),
         }
     }
+    entries.retain(|entry| !entry.fields.is_empty());
     entries.extend(owners.into_iter().map(|owner| Entry {
         api_version: api_version.clone(),
+        // Kubernetes keeps none, so these managers are the first that it merges.
+        time: String::new(),
         fields: field(&api_version),
         ..owner
     }));
@@ -90,7 +93,6 @@ mod tests {
         settle_scale_by_version(&mut object, &path, &applied(true).unwrap());
         let mut theirs = entry("two", "Apply", json!({"f:spec": {"f:replicas": {}}}));
         theirs["subresource"] = "scale".into();
-        theirs["time"] = "2026-01-01T00:00:00Z".into();
         let ours = entry("one", "Apply", json!({"f:spec": {"f:paused": {}}}));
         assert_eq!(object["metadata"]["managedFields"], json!([ours, theirs]));
     }

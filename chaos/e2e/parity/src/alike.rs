@@ -218,9 +218,6 @@ pub(crate) fn value(key: &str, given: &Value) -> Option<Value> {
         Value::Object(map) => {
             let mut map: Map<String, Value> =
                 map.iter().filter_map(|(key, item)| Some((key.clone(), value(key, item)?))).collect();
-            if map.get("subresource").is_some_and(|name| name == "scale") {
-                map.remove("time");
-            }
             // A question is not stored, so it has none.
             let is_question = |kind: &str| kind.ends_with("Review") || kind == "TokenRequest";
             if map.get("kind").and_then(Value::as_str).is_some_and(is_question) {

@@ -29,7 +29,7 @@ const OVERLOOKED: &[&str] = &[
     "`azureDisk.readOnly` and `fileKeyRef.optional` do not get the default `false`.",
     "A write that changes nothing causes no watch event.",
     "A pod that is deleted without a grace period causes one watch event.",
-    "A write to `scale` has a time in `managedFields`, and does not split the entries of other managers.",
+    "A write to `scale` does not split the `managedFields` entries of other managers.",
     "A duplicate field in a JSON patch gets one warning, not two.",
 ];
 
