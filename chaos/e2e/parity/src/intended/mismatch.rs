@@ -157,7 +157,11 @@ impl Mismatch<'_> {
 
     pub(super) fn counts_empty_lifecycle(&self) -> bool {
         let of_template = "/body/metadata/annotations/deprecated.daemonset.template.generation";
-        self.has_sent(r#""lifecycle":{}"#) && self.is_only_in(&[GENERATION, of_template])
+        // The annotation holds its number as text.
+        let number = |side: &Option<Value>| side.as_ref()?.to_string().trim_matches('"').parse::<i64>().ok();
+        self.has_sent(r#""lifecycle":{}"#)
+            && self.is_only_in(&[GENERATION, of_template])
+            && self.differences.iter().all(|one| number(&one.ours).is_some_and(|n| number(&one.theirs) == Some(n + 1)))
     }
 
     pub(super) fn refuses_empty_lifecycle(&self) -> bool {

@@ -71,6 +71,19 @@ fn only_kubernetes_may_keep_a_name_conflict_and_only_with_the_same_accepted_name
 }
 
 #[test]
+fn an_empty_lifecycle_explains_one_more_generation_in_kubernetes() {
+    let at = |n: i64| {
+        let annotations = json!({"deprecated.daemonset.template.generation": n.to_string()});
+        json!({"metadata": {"generation": n, "annotations": annotations}})
+    };
+    let body = json!({"spec": {"template": {"spec": {"containers": [{"lifecycle": {}}]}}}});
+    assert!(is_intended("apply", &body, &at(1), &at(2)));
+    assert!(!is_intended("apply", &body, &at(2), &at(1)));
+    assert!(!is_intended("apply", &body, &at(1), &at(3)));
+    assert!(!is_intended("apply", &json!({}), &at(1), &at(2)));
+}
+
+#[test]
 fn a_keyword_that_is_zero_is_not_empty() {
     let is_empty = |schema: Value| {
         let definition = json!({"spec": {"versions": [{"schema": {"openAPIV3Schema": schema}}]}});
