@@ -109,6 +109,12 @@ impl ApiStatus {
         )
     }
 
+    /// The conflict of a request that is meant for an object with another `UID` or `ResourceVersion`.
+    pub fn failed_precondition(gr: &GroupResource, name: &str, what: &str, wanted: &str, actual: &str) -> Self {
+        let text = format!("Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {actual}");
+        Self::conflict(gr, name, &text)
+    }
+
     /// The conflict of a server-side apply.
     pub fn apply_conflict(causes: Vec<Cause>, message: String) -> Self {
         Self::new(409, "Conflict", message).with_details(Details { causes, ..Details::default() })

@@ -112,8 +112,7 @@ impl ResourceStore {
         if wanted.is_empty() || wanted == actual {
             return Ok(());
         }
-        let why = format!("Precondition failed: UID in precondition: {wanted}, UID in object meta: {actual}");
-        Err(ApiStatus::conflict(&self.group_resource, name, &why))
+        Err(ApiStatus::failed_precondition(&self.group_resource, name, "UID", wanted, actual))
     }
 
     pub(crate) async fn track(&self, request: &WriteRequest, old: Option<&Value>, new: &mut Value) {

@@ -49,11 +49,9 @@ fn invalid_if_any(name: &str, causes: Causes) -> ApiResult<()> {
 /// by scheduling gates; 422 if it changes an annotation that is fixed.
 pub fn apply(binding: &Value, pod: &mut Value, now_unix_s: i64) -> ApiResult<()> {
     let name = meta::name(pod).to_owned();
-    for (resource, refusal) in [("pods", failed_precondition(binding, pod)), ("pods/binding", refuse(pod, &name))] {
-        if let Some(message) = refusal {
-            let resource = GroupResource { group: String::new(), resource: resource.into() };
-            return Err(ApiStatus::conflict(&resource, &name, &message));
-        }
+    check_preconditions(binding, pod)?;
+    if let Some(message) = refuse(pod, &name) {
+        return Err(ApiStatus::conflict(&core_resource("pods/binding"), &name, &message));
     }
     if let Some(spec) = child(pod, "spec") {
         set(spec, "nodeName", text(binding, "target.name"));
@@ -81,15 +79,19 @@ pub fn apply(binding: &Value, pod: &mut Value, now_unix_s: i64) -> ApiResult<()>
     Ok(())
 }
 
-fn failed_precondition(binding: &Value, pod: &Value) -> Option<String> {
+fn core_resource(name: &str) -> GroupResource {
+    GroupResource { group: String::new(), resource: name.into() }
+}
+
+fn check_preconditions(binding: &Value, pod: &Value) -> ApiResult<()> {
     for (key, what) in [("uid", "UID"), ("resourceVersion", "ResourceVersion")] {
         let path = format!("metadata.{key}");
         let (wanted, is) = (text(binding, &path), text(pod, &path));
         if !wanted.is_empty() && wanted != is {
-            return Some(format!("Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {is}"));
+            return Err(ApiStatus::failed_precondition(&core_resource("pods"), meta::name(pod), what, wanted, is));
         }
     }
-    None
+    Ok(())
 }
 
 /// Why the pod cannot be bound.

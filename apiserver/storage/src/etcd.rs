@@ -253,9 +253,7 @@ fn check(
         if let Some(wanted) = wanted {
             let actual = actual(field);
             if *wanted != actual {
-                let text =
-                    format!("Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {actual}");
-                return Err(ApiStatus::conflict(resource, EtcdStorage::name(key), &text));
+                return Err(ApiStatus::failed_precondition(resource, EtcdStorage::name(key), what, wanted, &actual));
             }
         }
     }

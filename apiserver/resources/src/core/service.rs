@@ -376,9 +376,13 @@ mod tests {
     #[test]
     fn updates_keep_what_was_allocated() {
         let mut old = created(json!({"spec": {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30001}]}}));
-        old["spec"]["ports"][0]["name"] = "a".into();
         old["spec"]["clusterIP"] = "10.0.0.5".into();
         old["spec"]["clusterIPs"] = json!(["10.0.0.5"]);
+        let mut unnamed = json!({"spec": {"type": "NodePort", "ports": [{"port": 80}]}});
+        Services.default(&mut unnamed);
+        Services.prepare_for_update(&context(""), &mut unnamed, &old);
+        assert_eq!(unnamed["spec"]["ports"][0]["nodePort"], 30001);
+        old["spec"]["ports"][0]["name"] = "a".into();
         let mut new =
             json!({"spec": {"type": "NodePort", "ports": [{"name": "a", "port": 80}, {"name": "b", "port": 81}]}});
         Services.default(&mut new);
