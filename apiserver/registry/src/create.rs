@@ -6,7 +6,19 @@ use keelstone_machinery::{
 use keelstone_storage::{Freshness, StoredObject};
 use serde_json::Value;
 
-use crate::{constants::GENERATE_NAME_TRIES_MAX, name, strategy, Operation, ResourceStore, WriteHook, WriteRequest};
+use crate::{
+    constants::GENERATE_NAME_TRIES_MAX, name, strategy, update::Owners, Operation, ResourceStore, WriteHook,
+    WriteRequest,
+};
+
+/// Where the labels of a new object come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Labels {
+    Own,
+    /// From the defaults. In Kubernetes, such a Job shares one map with its pod template unless admission changes the Job,
+    /// so it also gets the labels that the strategy generates for its pods.
+    Default,
+}
 
 impl ResourceStore {
     /// Creates an object: defaults, mutating admission, strategy and validation, validating admission, then
@@ -28,10 +40,7 @@ impl ResourceStore {
         for field in ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
             meta::set(&mut object, field, Value::Null);
         }
-        self.fill_defaults(&mut object)?;
-        self.track_new(request, &mut object).await;
-        hook.mutate(Operation::Create, &mut object, None).await?;
-        self.fill_defaults(&mut object)?;
+        let labels = self.mutate_new(request, &mut object, Owners::Tracked, hook).await?;
         let generated = meta::name(&object).is_empty() && !meta::generate_name(&object).is_empty();
         let mut tries = if generated { GENERATE_NAME_TRIES_MAX } else { 1 };
         loop {
@@ -42,7 +51,7 @@ impl ResourceStore {
                 meta::set_name(&mut attempt, &name);
                 hook.name_generated(&mut attempt).await?;
             }
-            let attempt = self.prepare_new(request, attempt, hook)?;
+            let attempt = self.prepare_new(request, attempt, labels, hook)?;
             hook.validate(Operation::Create, Some(&attempt), None).await?;
             // Kubernetes checks this in its storage, so a refusal by admission comes first, and a dry run passes.
             if has_version && !request.dry_run {
@@ -93,11 +102,32 @@ impl ResourceStore {
         Ok(())
     }
 
+    /// Gives a new object its defaults and owners, and runs mutating admission.
+    pub(crate) async fn mutate_new(
+        &self,
+        request: &WriteRequest,
+        object: &mut Value,
+        owners: Owners,
+        hook: &dyn WriteHook,
+    ) -> ApiResult<Labels> {
+        let has_labels = |object: &Value| meta::labels(object).next().is_some();
+        let had_labels = has_labels(object);
+        self.fill_defaults(object)?;
+        if owners == Owners::Tracked {
+            self.track_new(request, object).await;
+        }
+        let with_default_labels = (!had_labels && has_labels(object)).then(|| object.clone());
+        hook.mutate(Operation::Create, object, None).await?;
+        self.fill_defaults(object)?;
+        Ok(if with_default_labels.as_ref() == Some(object) { Labels::Default } else { Labels::Own })
+    }
+
     /// A new object as it will be stored: its system fields, strategy and validation.
     pub(crate) fn prepare_new(
         &self,
         request: &WriteRequest,
         mut object: Value,
+        labels: Labels,
         hook: &dyn WriteHook,
     ) -> ApiResult<Value> {
         meta::set_uid(&mut object, &self.env.random().uuid());
@@ -105,6 +135,10 @@ impl ResourceStore {
         let context = self.context(request);
         hook.warn(self.resource.warnings_as_sent(&object));
         strategy::prepare_new(&*self.resource, &context, &mut object);
+        if labels == Labels::Default {
+            meta::set(&mut object, "labels", Value::Null);
+            self.fill_defaults(&mut object)?;
+        }
         let mut causes = strategy::check_new(&*self.resource, &object);
         self.resource.validate_writer(&context, &object, None, &mut causes);
         self.invalid_if_any(&object, causes)?;
@@ -115,7 +149,7 @@ impl ResourceStore {
     /// The manager that creates an object owns the fields that it sent and their defaults, but no field that admission
     /// or the strategy adds.
     /// The status is the server's, so it belongs to no manager yet.
-    pub(crate) async fn track_new(&self, request: &WriteRequest, object: &mut Value) {
+    async fn track_new(&self, request: &WriteRequest, object: &mut Value) {
         let has_status = self.info().subresource("status").is_some();
         let status = if has_status { object.as_object_mut().and_then(|o| o.remove("status")) } else { None };
         self.track(request, None, object).await;

@@ -220,13 +220,8 @@ impl Step<'_> {
             return Err(ApiStatus::conflict(&store.group_resource, self.name, &why));
         }
         self.check_version_syntax(&object)?;
-        store.fill_defaults(&mut object)?;
-        if self.owners == Owners::Tracked {
-            store.track_new(self.request, &mut object).await;
-        }
-        self.hook.mutate(Operation::Create, &mut object, None).await?;
-        store.fill_defaults(&mut object)?;
-        let object = store.prepare_new(self.request, object, self.hook)?;
+        let labels = store.mutate_new(self.request, &mut object, self.owners, self.hook).await?;
+        let object = store.prepare_new(self.request, object, labels, self.hook)?;
         self.hook.validate(Operation::Create, Some(&object), None).await?;
         Ok(Verdict::Write { ttl_s: store.resource.ttl_s(&object), object })
     }

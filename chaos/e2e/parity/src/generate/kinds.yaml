@@ -174,7 +174,9 @@ parts:
     parallelism: *small
     backoffLimit: *small
     suspend: *bool
-    template!: {spec!: {restartPolicy!: Never, containers!: {all: [*main]}, nodeSelector: {zone: *xy}}}
+    template!:
+      metadata: {labels: {tier: *xy, app: x}, annotations: {note: *xy}}
+      spec!: {restartPolicy!: Never, containers!: {all: [*main]}, nodeSelector: {zone: *xy}}
   - &job
     any:
       - {<<: *plain-job, ttlSecondsAfterFinished: *small, activeDeadlineSeconds: *some, managedBy: example.com/x}
