@@ -49,6 +49,7 @@ pub(crate) fn remove(body: &mut Value, pointer: &str) {
 /// Makes one value of the body odd. `other` is another body of the same kind.
 pub(super) fn spoil(random: &mut StdRng, oddity: &Choice, body: &mut Value, other: &Value) {
     let Some(pointer) = pointers(body).choose(random).cloned() else { return };
+    let is_raw = is_raw(body, &pointer);
     let Some(value) = body.pointer_mut(&pointer) else { return };
     let other = other.pointer(&pointer).unwrap_or(value).clone();
     match (oddity.make(random), &mut *value) {
@@ -58,7 +59,7 @@ pub(super) fn spoil(random: &mut StdRng, oddity: &Choice, body: &mut Value, othe
             *value = sample(random, &json!({"any": ["text", 7, 1.5, true, {"all": [1]}, {"x!": 1}]}), Extent::Whole)
         }
         (6, Value::Object(map)) => drop(map.insert("unknown".into(), json!(1))),
-        (7, Value::Object(map)) => {
+        (7, Value::Object(map)) if !is_raw => {
             let again = other.as_object().into_iter().flatten().find(|(key, _)| map.contains_key(*key));
             map.extend(again.map(|(key, value)| (format!("{key}{TWICE}"), value.clone())));
         }
@@ -68,6 +69,12 @@ pub(super) fn spoil(random: &mut StdRng, oddity: &Choice, body: &mut Value, othe
         (_, Value::Number(number)) => *value = json!(number.as_f64()),
         _ => remove(body, &pointer),
     }
+}
+
+/// Kubernetes stores the bytes of such a field, with both values of a duplicate key. That is a listed difference.
+fn is_raw(body: &Value, pointer: &str) -> bool {
+    let has_data = body["kind"] == "ControllerRevision" || body["kind"] == "ResourceClaim";
+    pointer.contains("/opaque/parameters") || has_data && pointer.split('/').any(|field| field == "data")
 }
 
 fn empty(like: &Value) -> Value {

@@ -133,6 +133,14 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/metadata/finalizers"])
     }
 
+    pub(super) fn shuffles_finalizers(&self) -> bool {
+        let [ours, theirs] = [self.ours, self.theirs].map(meta::finalizers);
+        meta::kind(self.theirs) == "Namespace"
+            && self.step.title == "delete"
+            && ours != theirs
+            && BTreeSet::from_iter(ours) == BTreeSet::from_iter(theirs)
+    }
+
     /// Kubernetes returns the object, which is empty for an Event.
     pub(super) fn releases_in_dry_run(&self) -> bool {
         let has = |step: &Step, word| format!("{} {}", step.line, step.body).to_lowercase().contains(word);
@@ -174,20 +182,6 @@ impl Mismatch<'_> {
 
     pub(super) fn repeats_raw_field(&self) -> bool {
         self.has_sent(TWICE) && self.differences.iter().all(|one| one.at.contains("/opaque/parameters"))
-    }
-
-    pub(super) fn reports_raw_duplicate(&self) -> bool {
-        let has_raw_data = ["/controllerrevisions", "/resourceclaims"].iter().any(|kind| self.step.line.contains(kind));
-        let reports = |side: &Option<Value>| {
-            let all = side.as_ref().map(Value::to_string).unwrap_or_default();
-            all.split_once("duplicate field").is_some_and(|(_, path)| {
-                path.contains("opaque.parameters.")
-                    || has_raw_data && ["\"data.", "].data."].iter().any(|data| path.contains(data))
-            })
-        };
-        let is_strict = self.codes.0 == 400 && reports(&self.ours.get("message").cloned());
-        self.has_sent(TWICE)
-            && (is_strict || self.differences.iter().all(|one| reports(&one.ours) && !reports(&one.theirs)))
     }
 
     pub(super) fn creates_by_status(&self) -> bool {

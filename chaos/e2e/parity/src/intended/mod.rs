@@ -18,6 +18,7 @@ const WORDING: &str = "Field descriptions, some error messages, and the order of
 const EXTERNAL: &str = "A Service that gets the type `ExternalName` loses its `internalTrafficPolicy`.";
 const HOSTS: &str = "An Ingress that gets a new host or class also gets the annotation `keelstone.io/hosts-added`.";
 const LIFECYCLE: &str = "An empty container `lifecycle` is dropped.";
+const FINALIZERS: &str = "Deleting a namespace keeps the order and the duplicates of its finalizers.";
 pub(crate) const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
 
 /// The differences that [`crate::alike`] does not report.
@@ -51,6 +52,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
     (|m| m.omits_annotations(), "PartialObjectMetadata has the same annotations as the whole object."),
     (|m| m.follows_deletion_policy(), "Namespaces and CRDs follow the same propagation policies as other kinds."),
+    (|m| m.shuffles_finalizers() && m.is_only_in(&["/body/metadata/finalizers"]), FINALIZERS),
     (|m| m.releases_in_dry_run(),
         "A dry run of a deletion that removes the last finalizer gets the same response as the real one."),
     (|m| m.echoes_version_in_dry_run(),
@@ -64,7 +66,6 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The root of a schema may have empty keywords, such as `definitions: {}`, also with the subresource `status`."),
     (|m| m.owns_empty_lifecycle() || m.counts_empty_lifecycle() || m.refuses_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
-    (|m| m.reports_raw_duplicate(), "A duplicate key within a raw field is reported, because only one value is stored."),
     (|m| m.repeats_schema(),
         "If a key occurs twice in a CRD, the schemas in its two values are merged, and it is always reported."),
     (|m| m.creates_by_status(), "A write to the `status` of an object that does not exist gets a 404."),
@@ -140,9 +141,11 @@ pub(crate) fn explain_panic(Step { body, .. }: &Step) -> Option<&'static str> {
 }
 
 /// The intended difference after which the stored objects differ, although the responses are equal.
-pub(crate) fn hidden_divergence(
-    &Mismatch { step, ours: object, theirs, before, .. }: &Mismatch<'_>,
-) -> Option<&'static str> {
+pub(crate) fn hidden_divergence(mismatch: &Mismatch<'_>) -> Option<&'static str> {
+    let &Mismatch { step, ours: object, theirs, before, .. } = mismatch;
+    if mismatch.shuffles_finalizers() {
+        return Some(FINALIZERS);
+    }
     if theirs["spec"].to_string().contains(r#""lifecycle":{}"#) {
         return Some(LIFECYCLE);
     }

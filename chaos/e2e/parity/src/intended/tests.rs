@@ -3,11 +3,7 @@
 use serde_json::{json, Value};
 
 use super::{explain, explain_panic, Mismatch};
-use crate::{
-    alike,
-    program::{Step, TWICE},
-    script::Answer,
-};
+use crate::{alike, program::Step, script::Answer};
 
 /// Whether two responses to a request differ in an intended way. An object counts as a 200.
 fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
@@ -81,6 +77,18 @@ fn an_empty_lifecycle_explains_one_more_generation_in_kubernetes() {
     assert!(!is_intended("apply", &body, &at(2), &at(1)));
     assert!(!is_intended("apply", &body, &at(1), &at(3)));
     assert!(!is_intended("apply", &json!({}), &at(1), &at(2)));
+}
+
+#[test]
+fn only_the_deletion_of_a_namespace_may_drop_a_duplicate_finalizer() {
+    let is_excused = |title, kind: &str, theirs: &[&str]| {
+        let with = |finalizers: &[&str]| json!({"kind": kind, "metadata": {"finalizers": finalizers}});
+        is_intended(title, &Value::Null, &with(&["a", "a", "orphan"]), &with(theirs))
+    };
+    assert!(is_excused("delete", "Namespace", &["orphan", "a"]));
+    assert!(!is_excused("delete", "Namespace", &["orphan"]));
+    assert!(!is_excused("update", "Namespace", &["orphan", "a"]));
+    assert!(!is_excused("delete", "Pod", &["orphan", "a"]));
 }
 
 #[test]
@@ -160,15 +168,6 @@ fn a_null_explains_a_closed_connection_only_as_an_item_in_a_test() {
     let patches = [("test", json!({"a": [null]})), ("test", json!({"a": null})), ("add", json!([null]))];
     let steps = patches.map(|(op, value)| Step { body: json!([{"op": op, "value": value}]), ..Step::default() });
     assert_eq!(steps.map(|step| explain_panic(&step).is_some()), [true, false, false]);
-}
-
-#[test]
-fn a_reported_duplicate_is_excused_only_within_a_raw_field() {
-    let is_excused = |path| {
-        let ours = json!({"code": 400, "message": format!("duplicate field {path:?}")});
-        is_intended("create", &json!({TWICE: 1}), &ours, &json!({}))
-    };
-    assert_eq!(["opaque.parameters.a", "opaque.parameters", "data.a"].map(is_excused), [true, false, false]);
 }
 
 #[test]
