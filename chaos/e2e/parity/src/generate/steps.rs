@@ -307,6 +307,8 @@ impl<'a> Steps<'a> {
         let (known, values) = (self.last[&self.name].clone(), self.body("", Extent::Part));
         let mut paths = pointers(&known);
         paths.extend(pointers(&values).into_iter().take(3));
+        // Ours have one more entry, which is an intended difference.
+        paths.retain(|path| self.kind.kind != "Ingress" || path != "/metadata/annotations");
         let operation = |steps: &mut Self| {
             let path = paths.choose(&mut steps.random)?;
             let value = values.pointer(path).or(known.pointer(path))?;
