@@ -112,12 +112,13 @@ fn all_hosts(ingress: &Value) -> BTreeSet<&str> {
 }
 
 fn hosts(rules: &[Value]) -> String {
-    let named = rules.iter().map(|rule| text(rule, "host")).filter(|host| !host.is_empty());
-    let shown: Vec<&str> = named.take(HOSTS_SHOWN_MAX).collect();
-    match rules.len().saturating_sub(HOSTS_SHOWN_MAX) {
+    let mut hosts = rules.iter().map(|rule| text(rule, "host"));
+    let shown: Vec<&str> = hosts.by_ref().filter(|host| !host.is_empty()).take(HOSTS_SHOWN_MAX).collect();
+    match hosts.next() {
         _ if shown.is_empty() => "*".into(),
-        more if more > 0 && shown.len() == HOSTS_SHOWN_MAX => format!("{} + {more} more...", shown.join(",")),
-        _ => shown.join(","),
+        // As in Kubernetes, the number includes the earlier rules that have no host.
+        Some(_) => format!("{} + {} more...", shown.join(","), rules.len() - HOSTS_SHOWN_MAX),
+        None => shown.join(","),
     }
 }
 
@@ -311,6 +312,8 @@ mod tests {
         assert_eq!(cells(&INGRESSES, &object, 0), ["web", "<none>", "a.example.com", "", "80", "<unknown>"]);
         let rules: Vec<Value> = ["a", "b", "c", "d", "e"].map(|host| json!({"host": host})).into();
         assert_eq!(hosts(&rules), "a,b,c + 2 more...");
+        assert_eq!(hosts(&["", "a", "b", "c"].map(|host| json!({"host": host}))), "a,b,c");
+        assert_eq!(hosts(&["", "a", "b", "c", "d"].map(|host| json!({"host": host}))), "a,b,c + 2 more...");
         assert_eq!(hosts(&[json!({})]), "*");
     }
 }
