@@ -68,8 +68,9 @@ impl Kubernetes {
         Ok(this)
     }
 
+    /// kube-apiserver has no binding for the group of our ordinary administrator.
     pub fn kubeconfig(&self) -> PathBuf {
-        self.dir.join("kubeconfig")
+        self.dir.join("pki/super-admin.kubeconfig")
     }
 
     /// How often a member was killed.
