@@ -58,11 +58,6 @@ pub fn requested(spec: &PodSpec, resource: &str) -> i128 {
     total(spec, Side::Requests, resource) + overhead(spec, resource)
 }
 
-/// The limits that are set, together; `None` if none is. Unlike in a cgroup, a container without one does not lift them.
-pub(crate) fn declared_limit(spec: &PodSpec, resource: &str) -> Option<i128> {
-    Some(total(spec, Side::Limits, resource)).filter(|limit| *limit > 0).map(|limit| limit + overhead(spec, resource))
-}
-
 /// The limit of the pod's cgroup; `None` if some container may have all.
 pub fn limited(spec: &PodSpec, resource: &str) -> Option<i128> {
     let mut all = spec.containers.iter().chain(spec.init_containers.iter().flatten());

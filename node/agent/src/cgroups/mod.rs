@@ -54,10 +54,13 @@ impl PodCgroup {
     pub fn of(pod: &Pod) -> Self {
         let spec = pod.spec.clone().unwrap_or_default();
         let limit = |resource: &str| amounts::limited(&spec, resource).unwrap_or(0);
+        let class = Qos::of(pod);
+        // Its overhead gives a BestEffort pod no advantage.
+        let requested = if class == Qos::BestEffort { 0 } else { amounts::requested(&spec, "cpu") };
         Self {
-            class: Qos::of(pod),
+            class,
             limits: Limits {
-                cpu_shares: cpu_shares(amounts::requested(&spec, "cpu")),
+                cpu_shares: cpu_shares(requested),
                 cpu_quota_us: cpu_quota_us(limit("cpu")),
                 memory_bytes: bytes(limit("memory")),
             },
@@ -170,6 +173,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn overhead_adds_weight_except_to_a_best_effort_pod() {
+        let shares = |requests: serde_json::Value| {
+            let containers = json!([{"name": "a", "resources": {"requests": requests}}]);
+            let pod = json!({"spec": {"containers": containers, "overhead": {"cpu": "1"}}});
+            PodCgroup::of(&serde_json::from_value(pod).unwrap()).limits.cpu_shares
+        };
+        assert_eq!([shares(json!({})), shares(json!({"memory": "1Mi"}))], [2, 1024]);
+    }
 
     #[test]
     fn amounts_become_limits() {

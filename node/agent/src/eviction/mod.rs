@@ -103,6 +103,10 @@ async fn find_shortage(shared: &Shared) -> Option<Shortage> {
     shared.eviction.state().pressure.note(&shared.config.settings.eviction, &stocks, shared.env.now())
 }
 
+fn may_be_evicted(pod: &Pod) -> bool {
+    !is_critical(pod) && !is_static(pod) && !pod.is_terminating()
+}
+
 /// Pods that may be ended for others. `None` while one is on its way out: it may be enough.
 fn candidates(shared: &Shared) -> Option<Vec<Arc<Pod>>> {
     let mut found = Vec::new();
@@ -113,7 +117,7 @@ fn candidates(shared: &Shared) -> Option<Vec<Arc<Pod>>> {
         if shared.status_of(&pod).reason.as_deref() == Some("Evicted") {
             return None;
         }
-        if !is_critical(&pod) && !is_static(&pod) && !pod.is_terminating() {
+        if may_be_evicted(&pod) {
             found.push(pod);
         }
     }
@@ -156,18 +160,22 @@ async fn relieve(shared: &Arc<Shared>, shortage: &Shortage) {
             pod.name()
         );
     }
-    evict(shared, pod, signal.name(), message, Some(EVICTION_GRACE_S));
+    evict(shared, pod, signal.name(), Failure { disrupts: true, ..eviction(message) });
 }
 
-fn evict(shared: &Shared, pod: &Pod, signal: &'static str, message: String, grace_s: Option<u64>) {
-    tracing::warn!(pod = %pod.key(), signal, message, "a pod is evicted");
+fn eviction(message: String) -> Failure {
+    Failure { grace_s: Some(EVICTION_GRACE_S), ..Failure::new("Evicted", message) }
+}
+
+fn evict(shared: &Shared, pod: &Pod, signal: &'static str, failure: Failure) {
+    tracing::warn!(pod = %pod.key(), signal, message = failure.message, "a pod is evicted");
     *shared.eviction.state().counts.entry(signal).or_default() += 1;
-    shared.end_pod(pod.uid(), Failure { reason: "Evicted".into(), message, grace_s, disrupts: true });
+    shared.end_pod(pod.uid(), failure);
 }
 
-/// Ends pods that have written more than they may.
+/// Evicts pods that have written more than they may. That is their own fault, so it is no disruption.
 async fn limit_storage(shared: &Arc<Shared>) {
-    let limited = |pod: &Arc<Pod>| storage::is_limited(pod) && !pod.is_terminating();
+    let limited = |pod: &Arc<Pod>| storage::is_limited(pod) && may_be_evicted(pod);
     let pods: Vec<Arc<Pod>> = shared.pods().into_iter().filter(limited).collect();
     if pods.is_empty() {
         return;
@@ -176,7 +184,7 @@ async fn limit_storage(shared: &Arc<Shared>) {
     for pod in pods.iter().filter(|pod| shared.sandboxes_of(pod.uid()).iter().any(|s| s.ready)) {
         let written = written(shared, pod, &node).await;
         if let Some(why) = storage::excess(pod, &written) {
-            evict(shared, pod, "ephemeral-storage", why, Some(EVICTION_GRACE_S));
+            evict(shared, pod, "ephemeral-storage", eviction(why));
         }
     }
 }

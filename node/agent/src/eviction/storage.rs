@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{
-    api::core::v1::{EmptyDirVolumeSource, Pod},
+    api::core::v1::{Container, EmptyDirVolumeSource, Pod},
     apimachinery::pkg::api::resource::Quantity,
 };
-use keelstone_machinery::quantity::Quantity as Amount;
+use keelstone_machinery::{
+    amounts::{add_to_limits, of_containers, read},
+    quantity::Quantity as Amount,
+};
+use serde_json::json;
 
 use crate::cgroups::amounts::{self, Side};
 
@@ -42,44 +46,41 @@ pub fn is_limited(pod: &Pod) -> bool {
         || containers.any(|c| amounts::amount(c.resources.as_ref(), Side::Limits, RESOURCE).is_some())
 }
 
-/// From thousandths.
-fn shown(milli: i128) -> Amount {
-    Amount::from_bytes(i64::try_from(milli / 1000).unwrap_or(i64::MAX))
-}
-
 /// Why a pod has to go, if it has written more than it may.
 pub fn excess(pod: &Pod, written: &Written) -> Option<String> {
     let spec = pod.spec.as_ref()?;
+    let exceeded = |limit: Option<Amount>, used: Option<&u64>| {
+        limit.filter(|limit| u64::try_from(limit.units()).is_ok_and(|most| most > 0 && used > Some(&most)))
+    };
+    let parsed = |Quantity(text): &Quantity| Amount::parse(text).ok();
     for volume in spec.volumes.iter().flatten() {
-        let Some(Quantity(limit)) = volume.empty_dir.as_ref().and_then(|v| v.size_limit.as_ref()) else { continue };
-        let bytes = Amount::parse(limit).ok().and_then(|q| u64::try_from(q.units()).ok()).filter(|bytes| *bytes > 0);
-        if bytes.is_some_and(|most| written.volumes.get(&volume.name).is_some_and(|used| *used > most)) {
-            return Some(format!("Usage of EmptyDir volume {:?} exceeds the limit {limit:?}. ", volume.name));
+        let limit = volume.empty_dir.as_ref().and_then(|source| parsed(source.size_limit.as_ref()?));
+        if let Some(limit) = exceeded(limit, written.volumes.get(&volume.name)) {
+            return Some(format!("Usage of EmptyDir volume {:?} exceeds the limit \"{limit}\". ", volume.name));
         }
     }
-    let over = |used: u64, milli: i128| milli > 0 && i128::from(used) * 1000 > milli;
-    if let Some(limit) = amounts::declared_limit(spec, RESOURCE).filter(|limit| over(written.total(), *limit)) {
-        let limit = shown(limit);
+    if let Some(limit) = exceeded(total_limit(pod), Some(&written.total())) {
         return Some(format!("Pod ephemeral local storage usage exceeds the total limit of containers {limit}. "));
     }
-    for container in amounts::long_running(spec) {
-        let limit = amounts::amount(container.resources.as_ref(), Side::Limits, RESOURCE).unwrap_or(0);
-        let used = written.containers.get(&container.name).copied().unwrap_or(0);
-        if over(used, limit) {
-            let limit = shown(limit).to_string();
-            return Some(format!(
-                "Container {} exceeded its local ephemeral storage limit {limit:?}. ",
-                container.name
-            ));
-        }
-    }
-    None
+    amounts::long_running(spec).find_map(|Container { name, resources, .. }| {
+        let limit = parsed(resources.as_ref()?.limits.as_ref()?.get(RESOURCE)?);
+        let limit = exceeded(limit, written.containers.get(name))?;
+        Some(format!("Container {name} exceeded its local ephemeral storage limit \"{limit}\". "))
+    })
+}
+
+/// The limits that are set, together. Unlike in a cgroup, a container without one does not lift them.
+fn total_limit(pod: &Pod) -> Option<Amount> {
+    let spec = json!(pod.spec);
+    let mut limits = of_containers(&spec, "limits");
+    add_to_limits(&mut limits, read(&spec["overhead"]));
+    limits.remove(RESOURCE)
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use serde_json::{json, Value};
+    use serde_json::Value;
 
     use super::*;
 

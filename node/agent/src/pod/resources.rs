@@ -13,7 +13,10 @@ use keelstone_machinery::{
 
 use super::view::{is_sidecar, View};
 use crate::{
-    cgroups::amounts::{is_of_pods, Side},
+    cgroups::{
+        amounts::{is_of_pods, Side},
+        Qos,
+    },
     runtime::ContainerState,
 };
 
@@ -63,6 +66,9 @@ pub(super) fn of_pod(view: &View, is_running: bool) -> (Option<List>, Option<Res
             let own = amounts(own, side);
             totals.retain(|name, _| own.contains_key(name) || OF_CGROUP.contains(&name.as_str()));
         }
+        // A kubelet takes these from the cgroup and from the spec, which have them without the overhead.
+        requests.retain(|name, _| name != "cpu" || Qos::of(view.pod) != Qos::BestEffort);
+        requests.extend(amounts(own, Side::Requests).remove_entry("memory"));
     }
     let resources = ResourceRequirements { requests: list(requests), limits: list(limits), claims: None };
     (list(total(view, Side::Requests, given_to_pod, &given)), Some(resources))

@@ -45,7 +45,7 @@ pub fn mount(root: &Root, is_from_api: bool, path: &str, at: &Path) -> io::Resul
         Err(error) if is_from_api && error.kind() == io::ErrorKind::NotFound => {
             mounts::undo_below(at)?;
             make_mount_point(at, true)?;
-            return fs::set_permissions(at, Permissions::from_mode(volume.metadata()?.mode() & 0o777));
+            return share_like(&volume, at);
         }
         opened => opened?,
     };
@@ -105,10 +105,15 @@ fn open(volume: &File, parts: &[&str], make: bool) -> io::Result<OwnedFd> {
         _ => {}
     }
     let made = resolve(volume, parts)?;
-    let (like, path) = (volume.metadata()?, format!("/proc/self/fd/{}", made.as_raw_fd()));
-    std::os::unix::fs::chown(&path, None, Some(like.gid()))?;
-    fs::set_permissions(&path, Permissions::from_mode(like.mode() & 0o7777))?;
+    share_like(volume, format!("/proc/self/fd/{}", made.as_raw_fd()).as_ref())?;
     Ok(made)
+}
+
+/// Gives a new directory the group and the mode of the volume's root.
+fn share_like(volume: &File, directory: &Path) -> io::Result<()> {
+    let root = volume.metadata()?;
+    std::os::unix::fs::chown(directory, None, Some(root.gid()))?;
+    fs::set_permissions(directory, Permissions::from_mode(root.mode() & 0o7777))
 }
 
 /// A file or folder to mount on.

@@ -138,6 +138,30 @@ async fn the_hosts_file_and_termination_messages_count_as_ephemeral_storage() {
     assert_eq!(reasons, [json!("Evicted"), json!("Evicted"), Value::Null]);
 }
 
+/// With that condition, a Job that ignores disruptions would repeat the pod for ever.
+#[tokio::test(start_paused = true)]
+async fn a_storage_limit_is_no_disruption_and_spares_critical_pods() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let process = Process::start(&world).await;
+    for (name, priority) in [("usual", 1_999_999_999), ("critical", 2_000_000_000)] {
+        let mut spec = with("resources", json!({"limits": {"ephemeral-storage": "1M"}}));
+        spec["priority"] = priority.into();
+        world.pod(name, spec);
+        world.phase(name, "Running").await;
+        let mount = process.last_spec().mounts.into_iter().find(|mount| mount.container_path == "/etc/hosts").unwrap();
+        fs::write(mount.host_path, vec![b'#'; 2 << 20]).unwrap();
+    }
+    tokio::time::sleep(Duration::from_secs(75)).await;
+    let evicted = world.status("usual");
+    assert_eq!(evicted["message"], "Pod ephemeral local storage usage exceeds the total limit of containers 1M. ");
+    assert!(!evicted["conditions"].to_string().contains("DisruptionTarget"), "{evicted}");
+    let critical = world.status("critical");
+    assert_eq!((&critical["phase"], &critical["reason"]), (&json!("Running"), &Value::Null));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_local_claim_that_holds_more_than_its_size_gets_an_event() {
     if !may_mount() {

@@ -106,8 +106,12 @@ async fn a_sub_path_that_its_source_lacks_is_an_empty_folder() {
     ]);
     let mounts = json!([part("conf", "/etc/extra.conf", "extra.conf"), part("keys", "/key", "a/b")]);
     let own = json!({"volumeMounts": mounts, "securityContext": {"runAsUser": 1000}});
-    let container = with(shell("ls -A /etc/extra.conf/ /key/"), own);
-    world.pod("job", json!({"restartPolicy": "Never", "containers": [container], "volumes": volumes}));
+    let container = with(shell("ls -A /etc/extra.conf/ /key/; stat -c %g /key"), own);
+    let group = json!({"fsGroup": 4000});
+    world.pod(
+        "job",
+        json!({"restartPolicy": "Never", "containers": [container], "volumes": volumes, "securityContext": group}),
+    );
     world.phase("job", "Succeeded").await;
-    assert_eq!(log(&agent, "job", "").await, "/etc/extra.conf/:\n\n/key/:\n");
+    assert_eq!(log(&agent, "job", "").await, "/etc/extra.conf/:\n\n/key/:\n4000\n");
 }

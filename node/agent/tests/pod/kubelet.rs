@@ -56,6 +56,21 @@ fn a_running_container_shows_the_pods_limits_in_the_lists_that_it_has() {
 }
 
 #[test]
+fn a_running_pod_reports_its_overhead_only_where_a_kubelet_does() {
+    let requests = |own: Value| {
+        let overhead = json!({"cpu": "5m", "memory": "4Mi"});
+        let mut machine = admitted(json!({"containers": [{"name": "a"}], "resources": own, "overhead": overhead}));
+        assert!(machine.settle(ROUNDS));
+        report(&mut machine)["resources"]["requests"].take()
+    };
+    assert_eq!(requests(Value::Null), json!({"memory": "4Mi"}));
+    assert_eq!(
+        requests(json!({"requests": {"cpu": "10m", "memory": "32Mi"}})),
+        json!({"cpu": "15m", "memory": "32Mi"})
+    );
+}
+
+#[test]
 fn a_resize_is_allocated_before_the_pod_has_it() {
     let spec = |cpu: &str| json!({"containers": [{"name": "a", "resources": {"requests": {"cpu": cpu}}}]});
     let mut machine = admitted(spec("2"));
