@@ -17,7 +17,7 @@ use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::{json, Value};
 use tokio::time::{sleep, Instant};
 
-use super::program::items;
+use super::{generate::CATALOG, program::items};
 
 pub(super) const OUR_NODE: &str = "w1";
 pub(super) const THEIR_NODE: &str = "w2";
@@ -52,6 +52,8 @@ impl Cluster {
         processes.keelstone("kill", &[THEIR_NODE])?;
 
         let client = administrator(&directory.join("pki"))?;
+        let classes = client.dynamic(&GroupVersionResource::new("node.k8s.io", "v1", "runtimeclasses"));
+        classes.create(&CATALOG.runtime_class.clone().into()).await.map_err(io::Error::other)?;
         let nodes = api(&client, "nodes");
         let replaced = json!(nodes.get(THEIR_NODE).await.map_err(io::Error::other)?);
         let address = items(&replaced["status"]["addresses"]).find(|address| address["type"] == "InternalIP");
@@ -131,12 +133,14 @@ fn start_kubelet(program: &Path, directory: &Path, tag: &str, address: &str, log
         "containerRuntimeEndpoint": format!("unix://{RUNTIMES}/{tag}-{THEIR_NODE}/containerd.sock"),
         "cgroupDriver": "cgroupfs", "cgroupRoot": format!("/{cgroup}"), "failCgroupV1": false, "failSwapOn": false,
         // Parts of a status follow only at the next sync, by default a minute later.
-        "syncFrequency": "2s",
+        "syncFrequency": "2s", "volumeStatsAggPeriod": "10s",
         // With a watch, a mount fails and is reported if the first list takes over a second, as on a busy machine.
         "configMapAndSecretChangeDetectionStrategy": "Cache",
         // As `keelstone up` configures the agent.
         "evictionHard": {"memory.available": "0%"}, "imageGCHighThresholdPercent": 100, "oomScoreAdj": 0,
         "clusterDNS": ["10.96.0.10"], "clusterDomain": "cluster.local", "podPidsLimit": 4096,
+        "tlsCertFile": directory.join(format!("pki/{THEIR_NODE}.crt")),
+        "tlsPrivateKeyFile": directory.join(format!("pki/{THEIR_NODE}.key")),
         "authentication": {"x509": {"clientCAFile": directory.join("pki/ca.crt")}},
     });
     let (file, log) = (directory.join("kubelet.json"), File::create(log)?);

@@ -13,14 +13,18 @@ use crate::generate::template::{catalog, sample, Extent};
 const STEPS: RangeInclusive<usize> = 2..=4;
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Catalog {
     /// What each namespace has, by resource.
     pub objects: Vec<(String, Value)>,
     /// A PersistentVolume and its claim, for the pods that use it.
     pub storage: [Value; 2],
+    pub runtime_class: Value,
     spec: Value,
     step: Value,
-    /// It may follow the other steps.
+    /// It follows the steps of every program.
+    logs: Value,
+    /// It may end a program.
     last: Value,
 }
 
@@ -31,10 +35,11 @@ pub(super) fn program(seed: u64) -> Program {
     let random = &mut StdRng::seed_from_u64(seed);
     let spec = sample(random, &CATALOG.spec, Extent::Whole);
     let mut templates = vec![&CATALOG.step; random.random_range(STEPS)];
+    templates.push(&CATALOG.logs);
     templates.extend(random.random_bool(0.5).then_some(&CATALOG.last));
     let steps: Vec<Value> = templates.into_iter().map(|template| sample(random, template, Extent::Whole)).collect();
     let steps = serde_json::from_value(json!(steps)).expect("each template is a step");
-    Program { spec, steps }.without_dangling_mounts()
+    Program { spec, steps }.without_dangling_mounts().without_shared_ports()
 }
 
 #[cfg(test)]

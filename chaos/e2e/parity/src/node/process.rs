@@ -1,7 +1,8 @@
 //! A container's first process, seen through /proc. That costs far less than an `exec`, and needs nothing of the node.
 
 use std::{
-    fs, io,
+    fs::{self, File},
+    io::{self, Write},
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
@@ -17,7 +18,9 @@ const RESOLVER: &str = "/etc/resolv.conf";
 const NODE_FILES: [&str; 4] = ["/etc/hosts", "/etc/hostname", RESOLVER, "/dev/termination-log"];
 /// The depth of the deepest file that a program can have, with room to spare.
 const DEPTH_MAX: usize = 8;
-const STATUS_FIELDS: [&str; 6] = ["Uid", "Gid", "Groups", "CapBnd", "NoNewPrivs", "Seccomp"];
+/// Only the size of a larger file is compared.
+const CONTENT_BYTES_MAX: u64 = 4096;
+const STATUS_FIELDS: [&str; 7] = ["Uid", "Gid", "Groups", "CapBnd", "CapEff", "NoNewPrivs", "Seccomp"];
 /// The files of cgroup v1 and v2. Those that the machine has are compared.
 const CGROUP_FILES: [&str; 7] =
     ["cpu.shares", "cpu.cfs_quota_us", "memory.limit_in_bytes", "cpu.weight", "cpu.max", "memory.max", "pids.max"];
@@ -40,6 +43,10 @@ impl Process {
         fs::remove_file(self.path(&format!("root{path}")))
     }
 
+    pub fn append(&self, path: &str, text: &str) -> io::Result<()> {
+        File::options().create(true).append(true).open(self.path(path))?.write_all(text.as_bytes())
+    }
+
     /// All that the node decides about the process.
     pub fn view(&self) -> io::Result<Value> {
         let mut files = Map::new();
@@ -52,6 +59,8 @@ impl Process {
             "identity": identity,
             "oomScoreAdj": self.read("oom_score_adj")?.trim(),
             "directory": fs::read_link(self.path("cwd"))?,
+            "arguments": self.read("cmdline")?.split('\0').collect::<Vec<_>>(),
+            "seesNodeProcesses": fs::read_link(self.path("ns/pid"))? == fs::read_link("/proc/self/ns/pid")?,
             "environment": pairs(&self.read("environ")?, '\0', '='),
             "cgroups": cgroups(&self.read("cgroup")?),
             "mounts": mounts(&self.read("mounts")?),
@@ -69,8 +78,10 @@ impl Process {
             json!({"mode": format!("{:o}", about.mode()), "owner": format!("{}:{}", about.uid(), about.gid())});
         if about.is_symlink() {
             file["target"] = json!(fs::read_link(&outside)?);
+        } else if about.is_file() && about.len() > CONTENT_BYTES_MAX {
+            file["size"] = about.len().into();
         } else if about.is_file() {
-            let content = fs::read_to_string(&outside)?;
+            let content = String::from_utf8_lossy(&fs::read(&outside)?).into_owned();
             file["content"] = if path == RESOLVER { with_sorted_options(&content) } else { content }.into();
         } else if about.is_dir() && depth_max > 0 {
             for entry in fs::read_dir(&outside)? {
@@ -86,7 +97,7 @@ impl Process {
     }
 
     fn read(&self, name: &str) -> io::Result<String> {
-        fs::read_to_string(self.path(name))
+        Ok(String::from_utf8_lossy(&fs::read(self.path(name))?).into_owned())
     }
 }
 
@@ -125,7 +136,7 @@ fn mounts(table: &str) -> Map<String, Value> {
     let mount = |line: &str| {
         let [_, path, file_system, options, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
         let mut mount = json!({"access": options.split(',').next()});
-        if path.starts_with("/v/empty") {
+        if path.strip_prefix("/v/empty").is_some_and(|rest| !rest.contains('/')) {
             mount["type"] = file_system.into();
             mount["size"] = json!(options.split(',').find_map(|option| option.strip_prefix("size=")));
         }

@@ -1,8 +1,12 @@
 //! The steps of a program. A step that picks a container counts the init containers first, and does nothing if there
 //! is none to pick.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::generate::remove;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,6 +25,10 @@ pub(super) enum Step {
     Fail(usize),
     /// A running container fails its probes until it restarts.
     FailProbes(usize),
+    /// A running container appends a repeated text to a file, whose path is relative to its directory in /proc.
+    Write { pick: usize, path: String, text: String, times: usize },
+    /// Reads the logs of all containers with these query parameters.
+    Logs(BTreeMap<String, String>),
     /// A container that runs or has run gets this image.
     Image { pick: usize, image: String },
     /// A running container's requests and limits of this resource are doubled.
@@ -51,13 +59,28 @@ pub(super) fn items_mut(list: Option<&mut Value>) -> impl Iterator<Item = &mut V
 }
 
 impl Program {
-    /// Removes the mounts of volumes that the pod does not have.
+    /// Removes the mounts and variables of volumes that the pod does not have.
     pub(super) fn without_dangling_mounts(mut self) -> Self {
         let volumes: Vec<Value> = items(&self.spec["volumes"]).map(|volume| volume["name"].clone()).collect();
         for (field, _) in CONTAINERS {
             for container in items_mut(self.spec.get_mut(field)) {
-                if let Some(Value::Array(mounts)) = container.get_mut("volumeMounts") {
-                    mounts.retain(|mount| volumes.contains(&mount["name"]));
+                for (list, volume) in [("volumeMounts", "/name"), ("env", "/valueFrom/fileKeyRef/volumeName")] {
+                    if let Some(Value::Array(list)) = container.get_mut(list) {
+                        list.retain(|item| item.pointer(volume).is_none_or(|name| volumes.contains(name)));
+                    }
+                }
+            }
+        }
+        self
+    }
+
+    /// On the node's network, a probe or a hook could reach the pod of another program.
+    pub(super) fn without_shared_ports(mut self) -> Self {
+        let is_shared = self.spec["hostNetwork"] == true;
+        for (field, _) in CONTAINERS.into_iter().filter(|_| is_shared) {
+            for container in items_mut(self.spec.get_mut(field)) {
+                for pointer in ["/ports", "/startupProbe", "/readinessProbe", "/livenessProbe", "/lifecycle/preStop"] {
+                    remove(container, pointer);
                 }
             }
         }

@@ -1,7 +1,12 @@
 //! One program on its way through one node.
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::Duration,
+};
 
+use http::Method;
 use keelstone_client::{
     constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
 };
@@ -24,6 +29,10 @@ use crate::{
 const POD: &str = "p";
 /// The agent has read a ConfigMap or Secret again after this time.
 const CACHE_TIME: Duration = Duration::from_secs(11);
+/// Both nodes have compared a pod's files with its storage limits after this time.
+const STORAGE_TIME: Duration = Duration::from_secs(80);
+/// No program has a lower storage limit.
+const STORAGE_BYTES_MIN: usize = 8 << 20;
 const BINDING_POLLS_MAX: usize = 100;
 const BINDING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -33,7 +42,9 @@ pub(super) struct Run<'a> {
     namespace: String,
     /// The containers whose probes a step has made fail.
     failing: BTreeSet<String>,
-    refusal: Option<u16>,
+    /// Each namespace has other ones.
+    service_ips: Vec<String>,
+    outcome: Value,
 }
 
 impl<'a> Run<'a> {
@@ -46,11 +57,16 @@ impl<'a> Run<'a> {
     ) -> io::Result<Option<Self>> {
         let namespace = format!("{name}-{node}");
         cluster.api("namespaces").create(&json!({"metadata": {"name": namespace}}).into()).await.map_err(failure)?;
-        let run = Self { cluster, node, namespace, failing: BTreeSet::new(), refusal: None };
+        let (failing, service_ips, outcome) = Default::default();
+        let mut run = Self { cluster, node, namespace, failing, service_ips, outcome };
         for (resource, object) in &CATALOG.objects {
             match run.api(resource).create(&object.clone().into()).await {
-                Err(error) if !error.is_already_exists() => return Err(failure(error)),
-                _ => {}
+                Ok(created) => {
+                    let address = created.0["spec"]["clusterIP"].as_str().filter(|address| *address != "None");
+                    run.service_ips.extend(address.map(str::to_owned));
+                }
+                Err(error) if error.is_already_exists() => {}
+                Err(error) => return Err(failure(error)),
             }
         }
         let metadata = json!({"name": POD, "labels": {"a": "1", "b": "2"}, "finalizers": ["keelstone.io/parity"]});
@@ -103,13 +119,18 @@ impl<'a> Run<'a> {
         };
         let dropped = ["Normal", "Warning"].into_iter().filter(|of| count(of) >= EVENT_BURST_MAX.into()).collect();
         let events = events.iter().filter_map(|event| self.steady(event)).collect();
-        let mut state = State { pod, events, dropped, views: Default::default(), refusal: self.refusal };
+        let mut state = State { pod, events, dropped, views: Default::default(), outcome: self.outcome.clone() };
         let view = |(_, status): (&str, &Value)| {
-            let view = self.process(status).and_then(|process| process.view());
+            let view = self.process(status).and_then(|process| process.view()).map(|view| self.without_ips(&view));
             (text(&status["name"]).to_owned(), view.unwrap_or_else(|error| error.kind().to_string().into()))
         };
         state.views = state.running().map(view).collect();
         Ok(state)
+    }
+
+    fn without_ips(&self, view: &Value) -> Value {
+        let text = self.service_ips.iter().fold(view.to_string(), |text, address| text.replace(address, "SERVICE_IP"));
+        serde_json::from_str(&text).unwrap_or_default()
     }
 
     /// `None` for an event that depends on timing: a first probe can precede the container's server, and a node reports
@@ -121,10 +142,15 @@ impl<'a> Run<'a> {
         (!is_unsteady).then(|| format!("{} {reason} {container}", text(&event["type"])).trim_end().to_owned())
     }
 
-    /// Takes a step from this state. A refusal becomes part of the next state.
+    /// Takes a step from this state. Its outcome becomes part of the next state.
     pub async fn take(&mut self, step: &Step, state: &State) -> io::Result<()> {
         let (pods, options) = (self.api("pods"), PatchOptions::default());
+        self.outcome = Value::Null;
         let sent = match step {
+            Step::Write { pick, path, text, times } => {
+                return self.write(state, *pick, path, &text.repeat(*times)).await
+            }
+            Step::Logs(parameters) => return self.read_logs(state, parameters).await,
             Step::Succeed(pick) | Step::Fail(pick) | Step::FailProbes(pick) => {
                 if let Some((_, status)) = picked(state.running(), *pick) {
                     self.disturb(step, status)?;
@@ -165,7 +191,31 @@ impl<'a> Run<'a> {
             }
             Step::Delete => pods.delete(POD, &DeleteOptions::default()).await.map(drop),
         };
-        self.refusal = refusal(sent, false).map_err(failure)?;
+        self.outcome = json!(refusal(sent, false).map_err(failure)?);
+        Ok(())
+    }
+
+    async fn write(&mut self, state: &State, pick: usize, path: &str, text: &str) -> io::Result<()> {
+        let Some((_, status)) = picked(state.running(), pick) else { return Ok(()) };
+        match self.process(status).and_then(|process| process.append(path, text)) {
+            Err(error) => self.outcome = error.kind().to_string().into(),
+            Ok(()) if text.len() > STORAGE_BYTES_MIN => sleep(STORAGE_TIME).await,
+            Ok(()) => {}
+        }
+        Ok(())
+    }
+
+    async fn read_logs(&mut self, state: &State, parameters: &BTreeMap<String, String>) -> io::Result<()> {
+        let query: String = parameters.iter().map(|(name, value)| format!("&{name}={value}")).collect();
+        let client = self.api("pods").client().clone();
+        for name in state.containers().map(|(_, status)| text(&status["name"])) {
+            let path = format!("/api/v1/namespaces/{}/pods/{POD}/log?container={name}{query}", self.namespace);
+            self.outcome[name] = match client.bytes(client.request(Method::GET, &path, None).map_err(failure)?).await {
+                Ok(log) => json!({"log": String::from_utf8_lossy(&log)}),
+                Err(error) if error.code() == 400 => json!({"refusal": error.to_string()}),
+                Err(error) => return Err(failure(error)),
+            };
+        }
         Ok(())
     }
 

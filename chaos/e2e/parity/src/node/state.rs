@@ -29,9 +29,11 @@ pub(super) const REJECTED: &str = "A rejected pod's status stays as it is.";
 const LAST_PROBED: &str =
     "A restart rule keeps the sandbox if a failed probe stops the last running container of a pod.";
 const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
+const KEPT_LOGS: &str = "A container's last two logs stay readable until its pod is deleted.";
+const MISSING_KEY: &str = "A `subPath` that names a missing key is an empty directory outside its volume.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 13] = [
+pub const INTENDED: [&str; 15] = [
     PULL,
     WORDS,
     NEVER_RAN,
@@ -45,15 +47,18 @@ pub const INTENDED: [&str; 13] = [
     EPHEMERAL,
     LAST_PROBED,
     STOPPED,
+    KEPT_LOGS,
+    MISSING_KEY,
 ];
 
 static REWORDED: LazyLock<Regex> =
     LazyLock::new(|| pattern_of("subPath|^missing value for|non-root|runAsNonRoot|target container"));
 
 /// What differs between any two runs, and what stands for it.
-static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
+static RANDOM: LazyLock<[(Regex, &str); 7]> = LazyLock::new(|| {
     [
         (r"\d{4}-\d\d-\d\dT[\d:]+Z", "TIME"),
+        (r"\d{4}-\d\d-\d\dT[\d:]+\.\d{9}Z", "EXACT_TIME"),
         (r"containerd://[0-9a-f]{64}", "CONTAINER"),
         (r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "UID"),
         (r"eyJ[\w-]+\.[\w-]+\.[\w-]+", "TOKEN"),
@@ -64,7 +69,7 @@ static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
     .map(|(pattern, mask)| (pattern_of(pattern), mask))
 });
 
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct State {
     pub pod: Value,
     /// Each as its type, its reason and its container.
@@ -73,8 +78,8 @@ pub(super) struct State {
     pub dropped: Vec<&'static str>,
     /// What each running container sees.
     pub views: BTreeMap<String, Value>,
-    /// The status code with which the last step was refused.
-    pub refusal: Option<u16>,
+    /// What the last step has read, or why it was refused.
+    pub outcome: Value,
 }
 
 impl State {
@@ -158,7 +163,24 @@ impl State {
             theirs.fail_conditions();
             theirs.take_waiting(ours);
         }
+        theirs.take_removed_logs(ours);
+        // [`MISSING_KEY`].
+        theirs.views.values_mut().for_each(|view| remove(view, "/files/~1v~1secret~1missing"));
         theirs
+    }
+
+    /// [`KEPT_LOGS`]: a kubelet has no log of a container that it has removed from the runtime.
+    fn take_removed_logs(&mut self, ours: &Self) {
+        for (_, status) in ours.containers() {
+            let name = text(&status["name"]);
+            let (own, Some(read)) = (&ours.outcome[name], self.outcome.get_mut(name)) else { continue };
+            let has_restarted_with_all = status["lastState"]["terminated"]["reason"] == "RestartingAllContainers";
+            let is_removed = text(&read["log"]).starts_with("unable to retrieve container logs")
+                || has_restarted_with_all && read["refusal"].is_string();
+            if is_removed && own["log"].is_string() {
+                read.clone_from(own);
+            }
+        }
     }
 
     /// [`REASON`]: a kubelet can fail a pod after it has made the conditions, for the earlier phase.
@@ -249,7 +271,7 @@ impl State {
                 events.remove(&format!("Warning FailedPreStopHook {}", text(&spec["name"])));
             }
         }
-        self.masked(&json!({"status": status, "events": events, "views": self.views, "refusal": self.refusal}))
+        self.masked(&json!({"status": status, "events": events, "views": self.views, "outcome": self.outcome}))
     }
 
     fn status_without_intended(&self) -> Value {
@@ -301,8 +323,7 @@ mod tests {
     fn waiting(address: Option<&str>, event: &str, restarts: u32) -> Value {
         let container = json!({"name": "a", "restartCount": restarts, "state": {"waiting": {}}});
         let pod = json!({"status": {"phase": "Pending", "podIP": address, "containerStatuses": [container]}});
-        State { pod, events: [event.to_owned()].into(), dropped: Vec::new(), views: BTreeMap::new(), refusal: None }
-            .to_value()
+        State { pod, events: [event.to_owned()].into(), ..State::default() }.to_value()
     }
 
     #[test]
@@ -319,10 +340,7 @@ mod tests {
         let is_same = |phase: &str, ours: &Value, theirs: &Value| {
             let [ours, theirs] = [ours, theirs].map(|requests| State {
                 pod: json!({"status": {"phase": phase, "resources": {"requests": requests}}}),
-                events: BTreeSet::new(),
-                dropped: Vec::new(),
-                views: BTreeMap::new(),
-                refusal: None,
+                ..State::default()
             });
             ours.to_value() == theirs.completed_by(&ours).to_value()
         };
@@ -340,9 +358,8 @@ mod tests {
             let [ours, theirs] = both.map(|(shares, sum)| State {
                 pod: json!({"spec": spec, "status": {"resources": {"limits": {"cpu": sum}}}}),
                 events: [event.to_owned()].into(),
-                dropped: Vec::new(),
                 views: [("a".into(), json!({"cgroups": {"container": {"cpu.shares": shares}}}))].into(),
-                refusal: None,
+                ..State::default()
             });
             ours.to_value() == theirs.completed_by(&ours).to_value()
         };
@@ -356,7 +373,7 @@ mod tests {
     }
 
     fn state(pod: Value) -> State {
-        State { pod, events: BTreeSet::new(), dropped: Vec::new(), views: BTreeMap::new(), refusal: None }
+        State { pod, ..State::default() }
     }
 
     #[test]
@@ -426,6 +443,21 @@ mod tests {
             assert_eq!(late.to_value(), early.completed_by(&late).to_value());
             assert_ne!(early.to_value(), late.completed_by(&early).to_value());
         }
+    }
+
+    #[test]
+    fn only_the_kubelet_may_lack_a_log_and_only_of_a_removed_container() {
+        let is_same = |last: &str, ours: &Value, theirs: &Value| {
+            let statuses = json!([{"name": "a", "lastState": {"terminated": {"reason": last}}}]);
+            let pod = state(json!({"status": {"containerStatuses": statuses}}));
+            let [ours, theirs] = [ours, theirs].map(|read| State { outcome: json!({"a": read}), ..pod.clone() });
+            ours.to_value() == theirs.completed_by(&ours).to_value()
+        };
+        let (kept, refused) = (json!({"log": "line"}), json!({"refusal": "not found"}));
+        let removed = json!({"log": "unable to retrieve container logs for ID"});
+        assert!(is_same("Error", &kept, &removed) && is_same("RestartingAllContainers", &kept, &refused));
+        assert!(!is_same("Error", &kept, &refused) && !is_same("Error", &refused, &removed));
+        assert!(!is_same("Error", &removed, &kept) && !is_same("Error", &kept, &json!({"log": ""})));
     }
 
     #[test]
