@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 
 use crate::codec::{protobuf::zero, whole_floats_to_integers};
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
+use crate::gvk::GroupVersionKind;
 use crate::schema::Schema;
 
 /// True for a value that Go leaves out of this field.
@@ -123,6 +124,13 @@ pub fn has_same_status(schema: &Schema, new: &Value, old: &Value) -> bool {
     let (facts, [new, old]) = (schema.facts(), [new, old].map(|object| object.get("status")));
     let field = facts.kind(schema.gvk()).and_then(|kind| kind.fields.get("status"));
     is_same_field(facts, field.filter(|_| !schema.is_custom()), new, old)
+}
+
+/// True if Go reads the same pod template from both values.
+pub fn is_same_template(a: &Value, b: &Value) -> bool {
+    let facts = Facts::global();
+    let kind = facts.kind(&GroupVersionKind::new("", "v1", "PodTemplate"));
+    is_same_field(facts, kind.and_then(|kind| kind.fields.get("template")), Some(a), Some(b))
 }
 
 /// Gives `new` the status of `old` if only their empty values differ.

@@ -15,7 +15,7 @@ use keelstone_runtime::{ReconcileError, SharedInformers};
 use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
 
-use super::{owned_pods::owners_by_metadata, ownership, pods, selector};
+use super::{owned_pods::owners_by_metadata, ownership, pods, selector, template::is_equivalent};
 
 /// The label by which pods name the state that they were made from.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
@@ -172,7 +172,11 @@ fn find_same<'a>(
     wanted: &ControllerRevision,
     template: &PodTemplateSpec,
 ) -> Option<&'a ControllerRevision> {
-    all.iter().map(Arc::as_ref).rfind(|one| one.data == wanted.data || self::template(one).as_ref() == Some(template))
+    all.iter().map(Arc::as_ref).rfind(|one| one.data == wanted.data || holds(one, template))
+}
+
+fn holds(revision: &ControllerRevision, wanted: &PodTemplateSpec) -> bool {
+    template(revision).is_some_and(|own| is_equivalent(&own, wanted))
 }
 
 /// The hash of `newest`, and the hashes of its duplicates among `others`. A DaemonSet does not update pods with these.
@@ -181,7 +185,8 @@ pub(crate) fn current_hashes<'a>(
     others: &'a [Arc<ControllerRevision>],
 ) -> Vec<&'a str> {
     let wanted = LazyCell::new(|| template(newest));
-    others.iter().map(Arc::as_ref).filter(|one| template(one) == *wanted).chain([newest]).map(hash_of).collect()
+    let is_duplicate = |one: &&ControllerRevision| wanted.as_ref().is_some_and(|wanted| holds(one, wanted));
+    others.iter().map(Arc::as_ref).filter(is_duplicate).chain([newest]).map(hash_of).collect()
 }
 
 /// A revision that holds `template` as a patch, which replaces whatever template the owner has.

@@ -13,4 +13,5 @@ pub mod ownership;
 pub mod pods;
 pub mod selector;
 pub mod share;
+pub(crate) mod template;
 pub(crate) mod unreachable;

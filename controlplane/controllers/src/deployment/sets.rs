@@ -10,7 +10,7 @@ use keelstone_machinery::names::suffix;
 use sha2::{Digest, Sha256};
 
 use super::names::{DESIRED_REPLICAS, HASH_LABEL, MAX_REPLICAS, REVISION};
-use crate::common::share::share;
+use crate::common::{share::share, template::is_equivalent};
 
 /// The number of pods that a Deployment asks for, with the API's default filled in.
 pub fn wanted(deployment: &Deployment) -> i32 {
@@ -134,10 +134,15 @@ pub fn template_hash(template: &PodTemplateSpec, collisions: Option<i32>) -> Str
     suffix(digest.into_iter().take(10))
 }
 
-/// The set that has the Deployment's current template: the oldest if there are several.
+/// The set that has the Deployment's current template: the oldest if there are several. An equal template comes before an
+/// equivalent one, because earlier releases made a set for each, and an upgrade must start no rollout.
 pub fn find_new<'a>(deployment: &Deployment, sets: &'a [ReplicaSet]) -> Option<&'a ReplicaSet> {
-    let same = |set: &&ReplicaSet| same_template(set.spec.template.as_ref(), Some(&deployment.spec.template));
-    sets.iter().filter(same).min_by(|a, b| by_age(a, b))
+    let wanted = bare(&deployment.spec.template);
+    let oldest = |is_same: fn(&PodTemplateSpec, &PodTemplateSpec) -> bool| {
+        let fits = |set: &&ReplicaSet| set.spec.template.as_ref().is_some_and(|own| is_same(&bare(own), &wanted));
+        sets.iter().filter(fits).min_by(|a, b| by_age(a, b))
+    };
+    oldest(PartialEq::eq).or_else(|| oldest(is_equivalent))
 }
 
 pub fn desired_annotation(set: &ReplicaSet) -> Option<i32> {

@@ -289,6 +289,18 @@ fn history_is_limited() {
 }
 
 #[test]
+fn an_equal_template_comes_before_an_older_equivalent_one() {
+    let spelled = deployment(json!({"spec": {"template": {"spec": {"hostIPC": false}}}}));
+    let all = [("a", &deployment(json!({}))), ("b", &spelled)].map(|(name, deployment)| {
+        let mut set = super::revision::new_set(deployment);
+        set.metadata.name = Some(name.into());
+        set
+    });
+    assert_eq!(sets::find_new(&spelled, &all).map(Object::name), Some("b"));
+    assert_eq!(sets::find_new(&spelled, &all[..1]).map(Object::name), Some("a"));
+}
+
+#[test]
 fn a_collision_makes_another_name() {
     let template = deployment(json!({})).spec.template;
     let hashes: BTreeSet<_> = [None, Some(1), Some(2)].iter().map(|c| sets::template_hash(&template, *c)).collect();
