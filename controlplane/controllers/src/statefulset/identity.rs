@@ -1,5 +1,7 @@
 //! The identity of a StatefulSet's pod: its number, and with it name, host name and volumes.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume},
@@ -27,15 +29,24 @@ pub fn name(set: &StatefulSet, ordinal: i32) -> String {
     format!("{}-{ordinal}", set.name())
 }
 
+/// The labels by which a Service can select the pod with this number.
+pub fn labels(set: &StatefulSet, ordinal: i32) -> BTreeMap<String, String> {
+    BTreeMap::from([(NAME_LABEL.to_owned(), name(set, ordinal)), (INDEX_LABEL.to_owned(), ordinal.to_string())])
+}
+
+/// As in Kubernetes, a wrong index alone does not count.
+pub fn is_mislabeled(pod: &Pod) -> bool {
+    pod.label(NAME_LABEL) != Some(pod.name())
+}
+
 /// The pod with this number, made from the template of `revision`.
 pub fn new_pod(set: &StatefulSet, ordinal: i32, revision: &str, template: &PodTemplateSpec) -> Pod {
     let mut pod = owned_pods::from_template(set, template);
     let name = name(set, ordinal);
     pod.metadata.name = Some(name.clone());
-    let labels = pod.metadata.labels.get_or_insert_default();
-    labels.insert(NAME_LABEL.to_owned(), name.clone());
-    labels.insert(INDEX_LABEL.to_owned(), ordinal.to_string());
-    labels.insert(REVISION_LABEL.to_owned(), revision.to_owned());
+    let all = pod.metadata.labels.get_or_insert_default();
+    all.extend(labels(set, ordinal));
+    all.insert(REVISION_LABEL.to_owned(), revision.to_owned());
     let spec = pod.spec.get_or_insert_default();
     spec.hostname = Some(name);
     spec.subdomain = set.spec.service_name.clone().filter(|service| !service.is_empty());

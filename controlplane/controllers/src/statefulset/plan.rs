@@ -7,7 +7,7 @@ use k8s_openapi::{
 };
 use keelstone_client::Object;
 
-use super::identity::ordinal;
+use super::identity::{is_mislabeled, ordinal};
 use crate::{
     common::{clock, history::REVISION_LABEL, pods, share::share},
     constants::REPLICA_BURST_MAX,
@@ -95,6 +95,18 @@ pub(super) fn given_up<'a>(set: &StatefulSet, all: &'a [Arc<Pod>], now: Timestam
         true => Vec::new(),
         false => spare,
     }
+}
+
+/// Up to [`REPLICA_BURST_MAX`] pods whose labels need repair, with their numbers. An ordered set stops at its first pod
+/// that is missing or not settled.
+pub(super) fn mislabeled<'a>(set: &StatefulSet, all: &'a [Arc<Pod>], now: Timestamp) -> Vec<(i32, &'a Pod)> {
+    let wanted = ordinals(set);
+    let by_ordinal: BTreeMap<i32, &Pod> = all.iter().filter_map(|pod| Some((ordinal(set, pod)?, &**pod))).collect();
+    let is_reached =
+        |((number, pod), next): &((&i32, &&Pod), i32)| !is_ordered(set) || *number == next && is_settled(set, pod, now);
+    let reached = by_ordinal.range(wanted.clone()).zip(wanted).take_while(is_reached);
+    let numbered = reached.map(|((number, pod), _)| (*number, *pod));
+    numbered.filter(|(_, pod)| is_mislabeled(pod) && !pods::is_finished(pod)).take(REPLICA_BURST_MAX).collect()
 }
 
 /// The revision of a pod that is created. The partition keeps the first pods back; an ordered set that has none, not even 0,
@@ -249,6 +261,20 @@ pub(super) mod tests {
         let pods = [pod(0, "old", false), pod(1, "old", true), pod(2, "old", true)];
         assert_eq!(decide(&set, &pods), ["-db-0"]);
         assert_eq!(decide(&set, &pods[1..]), ["+0 new"]);
+    }
+
+    #[test]
+    fn labels_are_repaired_in_order_and_in_bursts() {
+        let repaired = |set: &StatefulSet, pods: &[Arc<Pod>]| -> Vec<i32> {
+            mislabeled(set, pods, now()).into_iter().map(|(number, _)| number).collect()
+        };
+        let parallel = |replicas| set(replicas, json!({"podManagementPolicy": "Parallel"}));
+        let pods = [pod(0, "new", true), pod(1, "new", false), pod(2, "new", true)];
+        assert_eq!(repaired(&set(3, json!({})), &pods), [0]);
+        assert_eq!(repaired(&set(3, json!({})), &pods[2..]), [0; 0]);
+        assert_eq!(repaired(&parallel(2), &pods), [0, 1]);
+        let many: Vec<_> = (0..).take(REPLICA_BURST_MAX + 1).map(|number| pod(number, "new", true)).collect();
+        assert_eq!(repaired(&parallel(i32::MAX), &many).len(), REPLICA_BURST_MAX);
     }
 
     #[test]

@@ -174,9 +174,23 @@ impl StatefulSetController {
     fn report_updates(&self, set: &StatefulSet, pods: &[Arc<Pod>], changed: &[Arc<PersistentVolumeClaim>]) {
         let names: BTreeSet<String> = changed.iter().filter_map(|claim| claims::pod_name(set, claim)).collect();
         for pod in pods.iter().filter(|pod| names.contains(pod.name()) && phase(pod) != "Pending") {
-            let message = format!("update Pod {} in StatefulSet {} successful", pod.name(), set.name());
-            self.pods.events.normal(set, "SuccessfulUpdate", message);
+            self.report_update(set, pod);
         }
+    }
+
+    fn report_update(&self, set: &StatefulSet, pod: &Pod) {
+        let message = format!("update Pod {} in StatefulSet {} successful", pod.name(), set.name());
+        self.pods.events.normal(set, "SuccessfulUpdate", message);
+    }
+
+    async fn repair_labels(&self, set: &StatefulSet, ordinal: i32, pod: &Pod) -> ClientResult<()> {
+        let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "labels": identity::labels(set, ordinal)}}));
+        match self.client.namespaced::<Pod>(set.namespace()).patch(pod.name(), &patch, &PatchOptions::default()).await {
+            Ok(_) => self.report_update(set, pod),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     async fn take(&self, set: &StatefulSet, step: Step, known: [&ControllerRevision; 2]) -> ClientResult<()> {
@@ -249,6 +263,10 @@ impl Reconciler for StatefulSetController {
         match self.replace_claims(&set, &pods).await {
             Err(error) if error.is_namespace_terminating() => return Ok(Action::Done),
             replaced => replaced?,
+        }
+        // Last, so that a webhook that refuses the repair does not stop a rollout.
+        for (ordinal, pod) in plan::mislabeled(&set, &pods, now) {
+            self.repair_labels(&set, ordinal, pod).await?;
         }
         Ok(plan::next(&set, &pods, now).map_or(Action::Done, Action::Requeue))
     }
