@@ -115,7 +115,8 @@ fn bounds(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], scale: Result<i32, St
             let expected = scale?;
             Ok((expected, share(&least, expected, true)))
         }
-        (None, None) => Ok((i32::try_from(pods.len()).unwrap_or(i32::MAX), 0)),
+        // As in Kubernetes, such a budget expects no pods, and so allows no eviction.
+        (None, None) => Ok((0, 0)),
     }
 }
 
