@@ -138,13 +138,13 @@ impl Pair<'_> {
             let before = objects.iter().find(|(key, _)| is_meant(key)).map_or(&Value::Null, |(_, object)| object);
             let mismatch = Mismatch {
                 step,
+                setup: &program.setup,
                 earlier: &program.steps[..codes.len() - 1],
                 codes: (ours.code, theirs.code),
                 ours: ours.body.first().unwrap_or(&Value::Null),
                 theirs: &worded,
                 before,
                 definition: &definition,
-                has_mutators: program.setup.iter().any(|step| meta::kind(&step.body).starts_with("Mutating")),
                 differences: &differences,
             };
             let divergence = intended::hidden_divergence(&mismatch);

@@ -125,13 +125,29 @@ impl Mismatch<'_> {
     pub(super) fn returns_pruned_field(&self) -> bool {
         let is_removed = meta::deletion_timestamp(self.theirs).is_some() && meta::finalizers(self.theirs).is_empty();
         let is_pruned = |one: &Difference| {
-            one.ours.is_none() && self.step.body.pointer(one.at.trim_start_matches("/body")).is_some()
+            let at = one.at.trim_start_matches("/body");
+            one.ours.is_none()
+                && self.step.body.pointer(at).is_some_and(|sent| sent.is_null() || self.is_undeclared(at))
         };
         self.step.title == "apply"
             && is_custom(self.theirs)
             && is_removed
             && self.differences.iter().any(is_pruned)
             && self.differences.iter().all(|one| is_pruned(one) || one.at == GENERATION)
+    }
+
+    /// Whether the schema of some version lacks the field at this pointer.
+    fn is_undeclared(&self, at: &str) -> bool {
+        fn below<'a>(schema: &'a Value, key: &str) -> Option<&'a Value> {
+            let kept = (schema["x-kubernetes-preserve-unknown-fields"] == true).then_some(schema);
+            schema["properties"].get(key).or(schema.get("items")).or(schema.get("additionalProperties")).or(kept)
+        }
+        if at.contains("/metadata/") {
+            return at.ends_with("/unknown");
+        }
+        let steps = self.setup.iter().chain(self.earlier);
+        let mut versions = steps.filter_map(|step| step.body["spec"]["versions"].as_array()).flatten();
+        versions.any(|version| at.split('/').skip(1).try_fold(&version["schema"]["openAPIV3Schema"], below).is_none())
     }
 
     /// This shows only in a version in which the field is no embedded resource, so after the write.

@@ -31,6 +31,7 @@ const OF_ADMISSION: [&str; 3] = ["webhook ", "ValidatingAdmissionPolicy '", "res
 
 pub(crate) struct Mismatch<'a> {
     pub step: &'a Step,
+    pub setup: &'a [Step],
     pub earlier: &'a [Step],
     /// Our status code, and kube-apiserver's.
     pub codes: (u16, u16),
@@ -41,8 +42,6 @@ pub(crate) struct Mismatch<'a> {
     pub before: &'a Value,
     /// The CustomResourceDefinition, once the program has changed it.
     pub definition: &'a Value,
-    /// Whether the program has a mutating webhook or policy.
-    pub has_mutators: bool,
     pub differences: &'a [Difference],
 }
 
@@ -233,12 +232,12 @@ impl Mismatch<'_> {
             "1" => text(&self.ours["message"]).contains("has been modified"),
             _ => text(&self.ours["message"]).contains("must be specified for an update"),
         };
-        self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators
+        self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators()
     }
 
     pub(super) fn scales_below_zero(&self) -> bool {
         // A webhook may refuse the Scale or remove its number.
-        self.has_mutators
+        self.has_mutators()
             && (self.codes.1 >= 400 || self.theirs["kind"] == "Scale" && self.theirs["spec"]["replicas"].is_null())
             && self.ours["details"]["kind"] == "Scale"
             && all_causes(self.ours, |cause| text(&cause["message"]).starts_with("Invalid value: -"))
@@ -395,6 +394,11 @@ impl Mismatch<'_> {
         } else {
             ""
         }
+    }
+
+    /// Whether the program has a mutating webhook or policy.
+    fn has_mutators(&self) -> bool {
+        self.setup.iter().any(|step| meta::kind(&step.body).starts_with("Mutating"))
     }
 
     /// True if our write has succeeded, and has changed at most the metadata and the status.

@@ -27,13 +27,13 @@ fn is_intended_from(before: &Value, earlier: &[Step], step: &Step, ours: &Value,
     let mut bodies = earlier.iter().map(|step| &step.body);
     let mismatch = Mismatch {
         step,
+        setup: earlier,
         earlier,
         codes: (code(ours), code(theirs)),
         ours,
         theirs,
         before,
         definition: bodies.find(|body| body["kind"] == "CustomResourceDefinition").unwrap_or(&Value::Null),
-        has_mutators: earlier.iter().any(|step| step.body["kind"] == "MutatingWebhookConfiguration"),
         differences: &differences,
     };
     explain(&mismatch).is_some()
@@ -53,6 +53,22 @@ fn a_pruned_field_explains_only_an_immutable_field_above_it() {
     assert!(!is_intended("apply", &body, &body, &changed("spec.ab")));
     assert!(!is_intended("update", &body, &pruned, &changed("spec.ab")));
     assert!(!is_intended("apply", &body, &pruned, &invalid("spec.ab", "failed rule: self.size() > 1")));
+}
+
+#[test]
+fn the_response_to_a_deleting_apply_may_lack_only_an_undeclared_field() {
+    let spec = json!({"properties": {"a": {}, "kept": {"x-kubernetes-preserve-unknown-fields": true}}});
+    let versions = json!([{"schema": {"openAPIV3Schema": {"properties": {"spec": spec}}}}]);
+    let setup = [step("create", &json!({"spec": {"versions": versions}}))];
+    let deleted = |spec: Value| {
+        let metadata = json!({"uid": "u", "deletionTimestamp": "time"});
+        json!({"apiVersion": "a.example.com/v1", "kind": "Thing", "metadata": metadata, "spec": spec})
+    };
+    let ours = deleted(json!({"kept": {"c": 1}}));
+    let may_return = |spec: Value| is_intended_after(&setup, "apply", &json!({"spec": spec}), &ours, &deleted(spec));
+    assert!(may_return(json!({"b": 1, "kept": {"c": 1}})));
+    assert!(!may_return(json!({"a": 1, "kept": {"c": 1}})));
+    assert!(!may_return(json!({"kept": {"b": 1, "c": 1}})));
 }
 
 #[test]
