@@ -12,8 +12,6 @@ use super::{
 
 /// A list that clears the managers, names a few that may be malformed, or names so many that the oldest are merged.
 pub(super) fn list(random: &mut StdRng, kind: &Kind) -> Value {
-    // Age decides what is merged, and only our entries for `scale` have a time.
-    let can_merge = !kind.subresources.iter().any(|name| name == "scale");
     let few = json!({"manager!": {"any": MANAGERS}, "operation!": {"any": ["Apply", "Update"]}});
     let odd = json!({"any": [
         {"operation!": "Patch"}, {"apiVersion!": ""}, {"fieldsType!": {"any": ["", "FieldsV2"]}}, {"fieldsV1!": null},
@@ -22,7 +20,7 @@ pub(super) fn list(random: &mut StdRng, kind: &Kind) -> Value {
     let old = |index| json!({"manager!": format!("old-{index}"), "subresource": "status"});
     let changes = match random.random_range(0..4) {
         0 => return json!([{}]),
-        1 if can_merge => (0..UPDATE_MANAGERS_MAX + random.random_range(0..3)).map(old).collect(),
+        1 => (0..UPDATE_MANAGERS_MAX + random.random_range(0..3)).map(old).collect(),
         2 => vec![few, odd],
         _ => vec![few; 3],
     };

@@ -55,7 +55,7 @@ struct Request {
     body: Value,
 }
 
-static TOPICS: LazyLock<[Topic; 30]> = LazyLock::new(|| {
+static TOPICS: LazyLock<[Topic; 32]> = LazyLock::new(|| {
     [
         include_str!("options.yaml"),
         include_str!("http.yaml"),
@@ -87,6 +87,8 @@ static TOPICS: LazyLock<[Topic; 30]> = LazyLock::new(|| {
         include_str!("volumes.yaml"),
         include_str!("openapi.yaml"),
         include_str!("rows.yaml"),
+        include_str!("managers.yaml"),
+        include_str!("finalizers.yaml"),
     ]
     .map(catalog)
 });
