@@ -33,6 +33,9 @@ state:
   - metadata:
       annotations:
         batch.kubernetes.io/cronjob-scheduled-timestamp: 00:00
+      labels:
+        batch.kubernetes.io/job-name: w-minute0
+        job-name: w-minute0
       owners:
       - blockOwnerDeletion: true
         controller: true

@@ -186,6 +186,12 @@ impl<'a> Run<'a> {
         {
             self.poke(state, "StatefulSet").await?;
         }
+        // Nor at a workload when its ControllerRevisions or claims change, or a terminating pod loses its owner.
+        if let Step::Change { kind, .. } | Step::Remove { kind, .. } = step {
+            if ["ControllerRevision", "PersistentVolumeClaim", "Pod"].contains(&kind.as_str()) {
+                self.poke(state, meta::kind(workload)).await?;
+            }
+        }
         // It looks at a claim only every 15 s when volumes change, and at a volume when a pending claim is deleted.
         if meta::kind(workload) == "PersistentVolumeClaim" {
             if !matches!(step, Step::Delete(_)) {

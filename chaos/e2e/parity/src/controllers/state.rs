@@ -169,7 +169,7 @@ fn shown(kind: &str, object: &Value) -> Value {
     let owner = |owner| only(owner, &["kind", "name", "controller", "blockOwnerDeletion"]);
     shown["metadata"]["owners"] = meta::owner_references(object).iter().map(owner).collect();
     if let Some(labels) = shown["metadata"]["labels"].as_object_mut() {
-        labels.retain(|key, _| !(key.ends_with("controller-uid") || kind == "Job" && key.ends_with("job-name")));
+        labels.retain(|key, _| !key.ends_with("controller-uid"));
     }
     // Kubernetes sets it only if the last change has a time.
     if let Some(annotations) = shown["metadata"]["annotations"].as_object_mut() {

@@ -137,6 +137,28 @@ parts:
       metadata!: &counted {generateName!: x-}
       spec!: {<<: *pod, containers!: [*needy], initContainers: [{<<: *needy, name!: s, restartPolicy: Always}], activeDeadlineSeconds: 999}
 
+  # People edit what a controller owns, and the fields that are rarely changed.
+  - &unowned {metadata!: {ownerReferences!: null}}
+  - &unlabeled {metadata!: {labels!: {app!: null}}}
+  - &disown {change!: {kind!: Pod, pick!: *pick, patch!: *unowned}}
+  - &cost {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {annotations!: {controller.kubernetes.io/pod-deletion-cost!: {any: ["-1", "1"]}}}}}}
+  - &restart {patch!: {spec!: {template!: {metadata!: {annotations!: {kubectl.kubernetes.io/restartedAt!: {any: [x, y, null]}}}}}}}
+  # Kubernetes stores no empty values, so the second step returns to the earlier template.
+  - &set-and-empty
+    - {patch!: {spec!: {template!: {spec!: {any: [{hostIPC!: true}, {hostAliases!: [{ip!: 10.0.0.1}]}]}}}}}
+    - {patch!: {spec!: {template!: {spec!: {hostIPC!: false, hostAliases!: {all: []}}}}}}
+  - &forget {patch!: {spec!: {revisionHistoryLimit!: *history}}}
+  - &revision {any: [{remove!: {kind!: ControllerRevision, pick!: *pick}}, {change!: {kind!: ControllerRevision, pick!: *pick, patch!: *unowned}}]}
+  - &outdate {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {labels!: {controller-revision-hash!: {any: [other, null]}, pod-template-generation!: null}}}}}
+  - &rename {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {labels!: {statefulset.kubernetes.io/pod-name!: {any: [x, null]}}}}}}
+  - &small-claim {accessModes!: [ReadWriteOnce], storageClassName!: none, resources!: {requests!: {storage!: 1Mi}}}
+  - &retention {whenDeleted!: {any: [Delete, Retain]}, whenScaled!: {any: [Delete, Retain]}}
+  - &on-disk {nodeSelectorTerms!: [{matchExpressions!: [{key!: disk, operator!: {any: [Exists, DoesNotExist]}}]}]}
+  - &limit
+    any:
+      - {minAvailable!: {any: [0, 1, 2, 50%]}, maxUnavailable!: null}
+      - {minAvailable!: null, maxUnavailable!: {any: [0, 1, 50%, null]}}
+
 workloads:
   - nodes: 1
     object:
@@ -194,7 +216,7 @@ workloads:
         updateStrategy: {any: [{type!: OnDelete}, {rollingUpdate!: {partition: {any: [0, 1, 2]}, maxUnavailable: {any: [1, 2, 50%]}}}]}
         volumeClaimTemplates:
           - metadata!: {name!: data}
-            spec!: {accessModes!: [ReadWriteOnce], storageClassName!: none, resources!: {requests!: {storage!: 1Mi}}}
+            spec!: *small-claim
         persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete, whenScaled: Delete}
     moves:
       - start
@@ -207,7 +229,7 @@ workloads:
       - *health
       - *finish
       - *loss
-      - {any: [*annotate, *budget, *refuse, {patch!: {spec!: {ordinals!: {start!: {any: [0, 1]}}}}}]}
+      - {any: [*annotate, *budget, *refuse, *rename, {patch!: {spec!: {ordinals!: {start!: {any: [0, 1]}}}}}]}
       - {patch!: {spec!: {updateStrategy!: {type!: RollingUpdate, rollingUpdate!: {partition!: {any: [0, 1, 2]}}}}}}
       - [stop, {delete!: Orphan}, recreate]
       - [start, {any: [*scale, *scale, {delete!: {any: [Foreground, Background]}}]}]
@@ -394,3 +416,130 @@ workloads:
       - {patch!: {spec!: {hard!: {any: [*counts, *amounts, {pods!: null}]}}}}
       - *finish
       - [*loss, stop]
+
+  # From here on, the edits.
+  - nodes: 1
+    object:
+      apiVersion!: apps/v1
+      kind!: Deployment
+      metadata!: *name
+      spec!: {selector!: *selector, template!: *template, replicas!: {any: [1, 2]}, progressDeadlineSeconds: 2147483647}
+    moves:
+      - start
+      - [stop, start]
+      - [start, {any: [*new-image, *restart]}]
+      - *set-and-empty
+      - {any: [*scale, *forget, {patch!: {spec!: {progressDeadlineSeconds!: {any: [600, 2147483647]}}}}]}
+      - {patch!: {spec!: {strategy!: {type!: {any: [Recreate, RollingUpdate]}, rollingUpdate!: null}}}}
+      - {change!: {kind!: ReplicaSet, pick!: *pick, patch!: {spec!: {any: [{replicas!: *pick}, {minReadySeconds!: 5}]}}}}
+      - {change!: {kind!: ReplicaSet, pick!: *pick, patch!: {any: [*unowned, *unlabeled, {spec!: {template!: {metadata!: {labels!: {k!: x}}}}}]}}}
+      - {change!: {kind!: ReplicaSet, pick!: *pick, patch!: {metadata!: {annotations!: {deployment.kubernetes.io/revision!: {any: ["7", null]}}}}}}
+      - [*annotate, {patch!: {metadata!: {annotations!: {deployment.kubernetes.io/revision: {any: ["9", null]}}}}}]
+
+  - nodes: 1
+    object: {apiVersion!: apps/v1, kind!: ReplicaSet, metadata!: *name, spec!: {selector!: *selector, template!: *template, replicas!: *several}}
+    moves: [start, stop, *scale, [*cost, *scale], [start, *cost, *health, *scale], *disown, *new-image]
+
+  - nodes: 1
+    object:
+      apiVersion!: apps/v1
+      kind!: StatefulSet
+      metadata!: *name
+      spec!:
+        selector!: *selector
+        template!: *template
+        replicas!: {any: [1, 2]}
+        podManagementPolicy!: Parallel
+        volumeClaimTemplates!: [{metadata!: {name!: data, labels: {team: x}}, spec!: *small-claim}]
+        persistentVolumeClaimRetentionPolicy: *retention
+    first: start
+    moves:
+      - start
+      - [stop, start]
+      - {any: [*new-image, *restart, *forget]}
+      - *set-and-empty
+      - {any: [*scale, *loss]}
+      - *revision
+      - {any: [*disown, *outdate]}
+      - *rename
+      - {any: [{remove!: {kind!: PersistentVolumeClaim, pick!: *pick}}, {change!: {kind!: PersistentVolumeClaim, pick!: *pick, patch!: *unowned}}]}
+      - {patch!: {spec!: {persistentVolumeClaimRetentionPolicy!: *retention}}}
+      - {patch!: {spec!: {updateStrategy!: {type!: {any: [OnDelete, RollingUpdate]}, rollingUpdate!: null}}}}
+
+  - nodes: 2
+    object: {apiVersion!: apps/v1, kind!: DaemonSet, metadata!: *name, spec!: {<<: *daemon-set, updateStrategy!: &at-once {rollingUpdate!: {maxUnavailable!: 2}}}}
+    moves:
+      - start
+      - [stop, start]
+      - *set-and-empty
+      - {any: [*new-image, *restart, *forget, {patch!: {spec!: {template!: {spec!: {hostNetwork!: *either}}}}}]}
+      - *revision
+      - {any: [*disown, *outdate]}
+      - {node!: {pick!: *pick, patch!: {metadata!: {labels!: {disk!: {any: [x, x, null]}}}}}}
+      - {patch!: {spec!: {template!: {spec!: {nodeSelector!: {disk!: {any: [x, null]}}}}}}}
+      - {patch!: {spec!: {template!: {spec!: {affinity!: {any: [null, {nodeAffinity!: {requiredDuringSchedulingIgnoredDuringExecution!: *on-disk}}]}}}}}}
+      - {patch!: {spec!: {updateStrategy!: {any: [{type!: OnDelete}, {<<: *at-once, type!: RollingUpdate}]}}}}
+
+  - nodes: 1
+    object:
+      apiVersion!: batch/v1
+      kind!: Job
+      metadata!: *name
+      spec!:
+        template!: *job-template
+        parallelism!: {any: [1, 2]}
+        completions!: {any: [0, 2, 2, 3, 3]}
+        completionMode: Indexed
+        suspend: true
+        managedBy: {any: [kubernetes.io/job-controller, kubernetes.io/job-controller, example.com/other]}
+    moves:
+      - start
+      - stop
+      - *exit
+      - [*suspend, stop]
+      - [{any: [*new-image, *restart, *tolerate]}, *suspend]
+      - {any: [*disown, *loss]}
+      - {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {any: [{finalizers!: null}, {annotations!: {batch.kubernetes.io/job-completion-index!: "0"}}]}}}}
+      - {patch!: {spec!: {any: [{backoffLimit!: *history}, {ttlSecondsAfterFinished!: 0}]}}}
+      - [*delete, recreate]
+
+  - nodes: 1
+    object: {apiVersion!: batch/v1, kind!: CronJob, metadata!: *name, spec!: {schedule!: "0 0 1 1 *", jobTemplate!: *run}}
+    first: *missed
+    moves:
+      - [*next-run, *resume]
+      - [*next-run, *resume]
+      - {pod!: {pick!: *pick, event!: {is!: {exited!: {any: [0, 0, 1]}}}}}
+      - {patch!: {spec!: {successfulJobsHistoryLimit: *history, failedJobsHistoryLimit: *history}}}
+      - {patch!: {spec!: {any: [{concurrencyPolicy!: {any: [Allow, Forbid, Replace]}}, {startingDeadlineSeconds!: {any: [10, 40000000, null]}}]}}}
+      - {change!: {kind!: Job, pick!: *pick, patch!: {spec!: {suspend!: *either}}}}
+      - [*delete, recreate, *missed]
+
+  - nodes: 1
+    object: {apiVersion!: policy/v1, kind!: PodDisruptionBudget, metadata!: *name, spec!: {selector!: *selector, minAvailable!: 1}}
+    moves:
+      - [{create!: {kind!: Pod, metadata!: {<<: *labels, name!: {any: [a, b]}}, spec!: *pod}}, start]
+      - [{create!: {apiVersion!: apps/v1, kind!: ReplicaSet, metadata!: *name, spec!: {selector!: *selector, template!: *template, replicas!: *several}}}, start]
+      - {change!: {kind!: ReplicaSet, pick!: 0, patch!: {spec!: {replicas!: *count}}}}
+      - {patch!: {spec!: *limit}}
+      - {patch!: {spec!: {any: [{selector!: {any: [null, {}, *selector]}}, {unhealthyPodEvictionPolicy!: AlwaysAllow}]}}}
+      - {any: [*health, *finish]}
+      - *drain
+      - [stop, start]
+
+  - nodes: 1
+    object:
+      apiVersion!: v1
+      kind!: Pod
+      metadata!: {<<: *name, finalizers: [example.com/p]}
+      spec!:
+        <<: *pod
+        volumes!: [{name!: v, ephemeral!: {volumeClaimTemplate!: {metadata: {labels: {team: x}, annotations: {note: x}}, spec!: *small-claim}}}]
+    moves:
+      - start
+      - stop
+      - {any: [*finish, *loss]}
+      - {remove!: {kind!: PersistentVolumeClaim, pick!: 0}}
+      - {change!: {kind!: PersistentVolumeClaim, pick!: 0, patch!: *unowned}}
+      - {patch!: {metadata!: {finalizers!: null}}}
+      - [*delete, stop, recreate]

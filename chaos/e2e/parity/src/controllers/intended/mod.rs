@@ -21,7 +21,6 @@ const MESSAGES: &str =
 const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediately.";
 const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
-const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
 const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
 const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
@@ -41,13 +40,12 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 20] = [
+pub const INTENDED: [&str; 19] = [
     HASHES,
     MESSAGES,
     TAINTS,
     BUDGETS,
     REVISIONS,
-    LABELS,
     ORPHANS,
     SUSPENDED,
     CLAIMS,
