@@ -117,9 +117,16 @@ impl StatefulSetController {
         self.create_claims(set, ordinal).await?;
         let template = history::template(revision).unwrap_or_else(|| set.spec.template.clone());
         let pod = identity::new_pod(set, ordinal, revision.name(), &template);
+        let said = |outcome: &str| format!("create Pod {} in StatefulSet {} {outcome}", pod.name(), set.name());
+        let mut existing = claims::of_pod(set, ordinal).into_iter().filter_map(|claim| self.claims.get(&claim.key()));
+        // A pod that has a node would keep such a claim forever. The claim's removal wakes the set.
+        if let Some(claim) = existing.find(|claim| claim.is_terminating()) {
+            let outcome = format!("failed error: pvc {} is being deleted", claim.name());
+            self.pods.events.warning(set, "FailedCreate", said(&outcome));
+            return Ok(());
+        }
         let created = self.client.resource::<Pod>().create(&pod).await;
         self.pods.wrote(&set.key(), &created);
-        let said = |outcome: &str| format!("create Pod {} in StatefulSet {} {outcome}", pod.name(), set.name());
         match created {
             Ok(_) => self.pods.events.normal(set, "SuccessfulCreate", said("successful")),
             // The cache will show it.
