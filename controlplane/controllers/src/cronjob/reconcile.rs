@@ -72,6 +72,10 @@ impl CronJobController {
                 return Err(error);
             }
         };
+        if controller_of(&job.metadata).is_none_or(|owner| owner.uid != cron.uid()) {
+            // Another job has the name, so this is no run of the CronJob.
+            return Ok(plan.status.clone());
+        }
         Ok(plan::started(&plan.status, &job, due, &plan.replaced))
     }
 
