@@ -27,10 +27,11 @@ impl EphemeralVolumes {
             claims: informers.store(),
             client,
         });
+        let pods = this.pods.clone();
         Controller::new(this.client.env(), this.clone())
             .workers(CONTROLLER_WORKERS)
             .watch_some(&this.pods, |pod| !claims_of(pod).is_empty())
-            .watch_mapped(&this.claims, |claim| pod_of(claim).into_iter().collect())
+            .watch_mapped(&this.claims, move |claim| pods_of(claim, &pods))
     }
 
     async fn make(&self, claim: &PersistentVolumeClaim) -> ClientResult<()> {
@@ -65,10 +66,10 @@ fn claim(pod: &Pod, volume: &str, template: &PersistentVolumeClaimTemplate) -> P
     PersistentVolumeClaim { metadata, spec: Some(template.spec.clone()), status: None }
 }
 
-/// The key of the pod that the claim was made for.
-fn pod_of(claim: &PersistentVolumeClaim) -> Option<String> {
-    let owner = crate::common::ownership::controller_of(&claim.metadata).filter(|owner| owner.kind == "Pod")?;
-    Some(keelstone_client::object_key(claim.namespace(), &owner.name))
+/// The keys of the pods that may need a claim of this name. Its owner does not tell, because it can be missing or wrong.
+fn pods_of(claim: &PersistentVolumeClaim, pods: &Store<Pod>) -> Vec<String> {
+    let names = claim.name().match_indices('-').map(|(end, _)| &claim.name()[..end]);
+    names.filter_map(|name| pods.get_in(claim.namespace(), name)).map(|pod| pod.key()).collect()
 }
 
 #[async_trait]
