@@ -231,6 +231,7 @@ workloads:
       - *loss
       - {any: [*annotate, *budget, *refuse, *rename, {patch!: {spec!: {ordinals!: {start!: {any: [0, 1]}}}}}]}
       - {patch!: {spec!: {updateStrategy!: {type!: RollingUpdate, rollingUpdate!: {partition!: {any: [0, 1, 2]}}}}}}
+      - *set-and-empty
       - [stop, {delete!: Orphan}, recreate]
       - [start, {any: [*scale, *scale, {delete!: {any: [Foreground, Background]}}]}]
 
@@ -246,7 +247,7 @@ workloads:
             - {type!: OnDelete}
             - {rollingUpdate!: {maxUnavailable!: {any: [1, 2, 50%]}}}
             - {rollingUpdate!: {maxUnavailable!: 0, maxSurge!: {any: [1, 2, 50%]}}}
-    moves: [start, stop, [stop, start], [start, *new-image], *new-image, *health, *health, *finish, *loss, *annotate, [*delete, recreate]]
+    moves: [start, stop, [stop, start], [start, *new-image], *new-image, *health, *health, *finish, *loss, *annotate, *set-and-empty, [*delete, recreate]]
 
   # Kubernetes picks among the nodes at random, so where taints or stray pods make them differ, a rollout takes all.
   - nodes: 3
@@ -457,12 +458,12 @@ workloads:
       - start
       - [stop, start]
       - {any: [*new-image, *restart, *forget]}
-      - *set-and-empty
       - {any: [*scale, *loss]}
       - *revision
       - {any: [*disown, *outdate]}
       - *rename
-      - {any: [{remove!: {kind!: PersistentVolumeClaim, pick!: *pick}}, {change!: {kind!: PersistentVolumeClaim, pick!: *pick, patch!: *unowned}}]}
+      - {remove!: {kind!: PersistentVolumeClaim, pick!: *pick}}
+      - {change!: {kind!: PersistentVolumeClaim, pick!: *pick, patch!: {any: [*unowned, {metadata!: {finalizers!: [example.com/p]}}]}}}
       - {patch!: {spec!: {persistentVolumeClaimRetentionPolicy!: *retention}}}
       - {patch!: {spec!: {updateStrategy!: {type!: {any: [OnDelete, RollingUpdate]}, rollingUpdate!: null}}}}
 
@@ -471,7 +472,6 @@ workloads:
     moves:
       - start
       - [stop, start]
-      - *set-and-empty
       - {any: [*new-image, *restart, *forget, {patch!: {spec!: {template!: {spec!: {hostNetwork!: *either}}}}}]}
       - *revision
       - {any: [*disown, *outdate]}

@@ -143,7 +143,13 @@ impl State {
             for (name, amount) in ours.pod["status"]["resources"][side].as_object().into_iter().flatten() {
                 let own = &mut theirs.pod["status"]["resources"][side][name];
                 // A kubelet may read the cgroup after its cleanup has reduced the CPU weight to the minimum.
-                if own.is_null() || (side, name.as_str()) == ("requests", "cpu") && *own == "2m" {
+                // It may also repeat the memory request of the running pod, which lacks the overhead.
+                let is_outdated = match (side, name.as_str()) {
+                    ("requests", "cpu") => *own == "2m",
+                    ("requests", "memory") => *own == ours.pod["spec"]["resources"]["requests"]["memory"],
+                    _ => false,
+                };
+                if own.is_null() || is_outdated {
                     own.clone_from(amount);
                 }
             }
@@ -165,7 +171,9 @@ impl State {
         }
         theirs.take_removed_logs(ours);
         // [`MISSING_KEY`].
-        theirs.views.values_mut().for_each(|view| remove(view, "/files/~1v~1secret~1missing"));
+        for files in theirs.views.values_mut().filter_map(|view| view.get_mut("files")?.as_object_mut()) {
+            files.retain(|path, _| !path.ends_with("/missing"));
+        }
         theirs
     }
 
