@@ -212,9 +212,11 @@ impl Reconciler for JobController {
         if !self.pods.caught_up(key).await? || !is_current {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
-        let all = |_: &Pod| true;
-        let cached = self.pods.claim(&*job, &selector_of(&job), all).await?;
-        let pods = self.pods.current(&*job, cached, all).await?;
+        // A finished Job adopts nothing: people remove a pod's owner to keep the pod when the Job is deleted.
+        let may_adopt = !finish::is_finished(&job);
+        let counts = |pod: &Pod| may_adopt || pod.controller_uid().is_some();
+        let cached = self.pods.claim(&*job, &selector_of(&job), counts).await?;
+        let pods = self.pods.current(&*job, cached, counts).await?;
         let mut plan = self.plan(&job, &pods);
         self.delete_if_expired(&job, &plan).await?;
         self.write_status(&job, &plan).await?;
