@@ -143,10 +143,6 @@ parts:
   - &disown {change!: {kind!: Pod, pick!: *pick, patch!: *unowned}}
   - &cost {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {annotations!: {controller.kubernetes.io/pod-deletion-cost!: {any: ["-1", "1"]}}}}}}
   - &restart {patch!: {spec!: {template!: {metadata!: {annotations!: {kubectl.kubernetes.io/restartedAt!: {any: [x, y, null]}}}}}}}
-  # Kubernetes stores no empty values, so the second step returns to the earlier template.
-  - &set-and-empty
-    - {patch!: {spec!: {template!: {spec!: {any: [{hostIPC!: true}, {hostAliases!: [{ip!: 10.0.0.1}]}]}}}}}
-    - {patch!: {spec!: {template!: {spec!: {hostIPC!: false, hostAliases!: {all: []}}}}}}
   - &forget {patch!: {spec!: {revisionHistoryLimit!: *history}}}
   - &revision {any: [{remove!: {kind!: ControllerRevision, pick!: *pick}}, {change!: {kind!: ControllerRevision, pick!: *pick, patch!: *unowned}}]}
   - &outdate {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {labels!: {controller-revision-hash!: {any: [other, null]}, pod-template-generation!: null}}}}}
@@ -231,7 +227,6 @@ workloads:
       - *loss
       - {any: [*annotate, *budget, *refuse, *rename, {patch!: {spec!: {ordinals!: {start!: {any: [0, 1]}}}}}]}
       - {patch!: {spec!: {updateStrategy!: {type!: RollingUpdate, rollingUpdate!: {partition!: {any: [0, 1, 2]}}}}}}
-      - *set-and-empty
       - [stop, {delete!: Orphan}, recreate]
       - [start, {any: [*scale, *scale, {delete!: {any: [Foreground, Background]}}]}]
 
@@ -247,7 +242,7 @@ workloads:
             - {type!: OnDelete}
             - {rollingUpdate!: {maxUnavailable!: {any: [1, 2, 50%]}}}
             - {rollingUpdate!: {maxUnavailable!: 0, maxSurge!: {any: [1, 2, 50%]}}}
-    moves: [start, stop, [stop, start], [start, *new-image], *new-image, *health, *health, *finish, *loss, *annotate, *set-and-empty, [*delete, recreate]]
+    moves: [start, stop, [stop, start], [start, *new-image], *new-image, *health, *health, *finish, *loss, *annotate, [*delete, recreate]]
 
   # Kubernetes picks among the nodes at random, so where taints or stray pods make them differ, a rollout takes all.
   - nodes: 3
@@ -429,13 +424,26 @@ workloads:
       - start
       - [stop, start]
       - [start, {any: [*new-image, *restart]}]
-      - *set-and-empty
       - {any: [*scale, *forget, {patch!: {spec!: {progressDeadlineSeconds!: {any: [600, 2147483647]}}}}]}
       - {patch!: {spec!: {strategy!: {type!: {any: [Recreate, RollingUpdate]}, rollingUpdate!: null}}}}
       - {change!: {kind!: ReplicaSet, pick!: *pick, patch!: {spec!: {any: [{replicas!: *pick}, {minReadySeconds!: 5}]}}}}
       - {change!: {kind!: ReplicaSet, pick!: *pick, patch!: {any: [*unowned, *unlabeled, {spec!: {template!: {metadata!: {labels!: {k!: x}}}}}]}}}
       - {change!: {kind!: ReplicaSet, pick!: *pick, patch!: {metadata!: {annotations!: {deployment.kubernetes.io/revision!: {any: ["7", null]}}}}}}
       - [*annotate, {patch!: {metadata!: {annotations!: {deployment.kubernetes.io/revision: {any: ["9", null]}}}}}]
+
+  # Kubernetes stores no empty values, so they return to an earlier template. Our hashes depend on them, so no revision is
+  # deleted here.
+  - nodes: 1
+    object:
+      apiVersion!: apps/v1
+      kind!: {any: [Deployment, StatefulSet, DaemonSet]}
+      metadata!: *name
+      spec!: {selector!: *selector, template!: {metadata!: *labels, spec!: *daemon}}
+    moves:
+      - [stop, start]
+      - {any: [*new-image, *restart]}
+      - {patch!: {spec!: {template!: {spec!: {any: [{hostIPC!: true}, {hostAliases!: [{ip!: 10.0.0.1}]}]}}}}}
+      - {patch!: {spec!: {template!: {spec!: {hostIPC!: false, hostAliases!: {any: [null, {all: []}]}}}}}}
 
   - nodes: 1
     object: {apiVersion!: apps/v1, kind!: ReplicaSet, metadata!: *name, spec!: {selector!: *selector, template!: *template, replicas!: *several}}

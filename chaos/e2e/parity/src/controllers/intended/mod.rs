@@ -103,9 +103,15 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         let claim = one.at.strip_prefix("/PersistentVolumeClaim ").filter(|_| one.ours.is_none());
         claim.is_some_and(|name| theirs.is_claim_of_later_pod(name))
     };
+    let claim_owners = |one: &Difference| {
+        let (claim, _) = one.at.strip_prefix("/PersistentVolumeClaim ")?.split_once("/0/metadata/owners")?;
+        ordinal_of(claim)
+    };
     if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
         Some(SUSPENDED)
-    } else if is_recreated && theirs.has_waiting_set() && all(is_adoption) {
+    } else if is_recreated && theirs.has_waiting_set() && all(is_adoption)
+        || differences.iter().all(|one| claim_owners(one).is_some_and(|ordinal| theirs.waits_for_pod(ordinal)))
+    {
         Some(CLAIMS)
     } else if theirs.has_condemned_claim() && all(|one| ADOPTION.is_match(&one.at)) {
         Some(REGROWN)
@@ -204,6 +210,12 @@ impl State {
             set["spec"]["podManagementPolicy"] == "OrderedReady"
                 && set["status"]["availableReplicas"].as_i64() < set["spec"]["replicas"].as_i64()
         })
+    }
+
+    /// Another case of [`CLAIMS`]: the StatefulSet needs this pod, and cannot create it or adopt it.
+    fn waits_for_pod(&self, ordinal: i64) -> bool {
+        let is_own = |pod: &Value| ordinal_of(meta::name(pod)) == Some(ordinal) && meta::controller_of(pod).is_some();
+        self.needs_pod(ordinal) && !self.objects("Pod").any(is_own)
     }
 
     /// The case of [`PAUSED`]: Kubernetes cleans up the history by the sizes that it had before the scaling.

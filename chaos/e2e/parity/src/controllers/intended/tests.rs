@@ -43,6 +43,18 @@ fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
 }
 
 #[test]
+fn the_owner_of_a_claim_is_excused_only_while_its_pod_is_missing() {
+    let explained = |claim: &str| {
+        let pod = json!({"metadata": {"name": "w-0", "ownerReferences": [{"controller": true}]}});
+        let theirs = state(&[("StatefulSet", json!({"spec": {"replicas": 2}})), ("Pod", pod)]);
+        let at = format!("/PersistentVolumeClaim {claim}/0/metadata/owners");
+        let program = Program { steps: Vec::new(), ..generate::program(1) };
+        explain(&program, &theirs, &[Difference { at, ours: None, theirs: Some(true.into()) }])
+    };
+    assert_eq!(["data-w-0", "data-w-1", "data-w-2"].map(explained), [None, Some(CLAIMS), None]);
+}
+
+#[test]
 fn a_resumed_deployment_is_excused_only_if_it_can_create_no_pod() {
     let with_reason = |reason| json!({"status": {"conditions": [{"reason": reason}]}});
     let explained = |reason, ours: &str| {
