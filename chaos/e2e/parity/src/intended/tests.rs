@@ -56,22 +56,6 @@ fn a_pruned_field_explains_only_an_immutable_field_above_it() {
 }
 
 #[test]
-fn the_response_to_a_deleting_apply_may_lack_only_an_undeclared_field() {
-    let spec = json!({"properties": {"a": {}, "kept": {"x-kubernetes-preserve-unknown-fields": true}}});
-    let versions = json!([{"schema": {"openAPIV3Schema": {"properties": {"spec": spec}}}}]);
-    let setup = [step("create", &json!({"spec": {"versions": versions}}))];
-    let deleted = |spec: Value| {
-        let metadata = json!({"uid": "u", "deletionTimestamp": "time"});
-        json!({"apiVersion": "a.example.com/v1", "kind": "Thing", "metadata": metadata, "spec": spec})
-    };
-    let ours = deleted(json!({"kept": {"c": 1}}));
-    let may_return = |spec: Value| is_intended_after(&setup, "apply", &json!({"spec": spec}), &ours, &deleted(spec));
-    assert!(may_return(json!({"b": 1, "kept": {"c": 1}})));
-    assert!(!may_return(json!({"a": 1, "kept": {"c": 1}})));
-    assert!(!may_return(json!({"kept": {"b": 1, "c": 1}})));
-}
-
-#[test]
 fn only_kubernetes_may_keep_a_name_conflict_and_only_with_the_same_accepted_names() {
     let with = |status: &str, singular: &str| {
         let conditions = json!([{"type": "NamesAccepted", "status": status}]);
@@ -229,16 +213,21 @@ fn a_whole_float_is_excused_only_if_it_equals_the_stored_number() {
 }
 
 #[test]
-fn an_applied_field_may_be_missing_only_from_an_object_that_is_gone() {
-    let is_excused = |finalizers: &[&str], applied: &Value| {
+fn an_applied_field_may_be_missing_only_if_it_is_undeclared_and_its_object_is_gone() {
+    let is_excused = |finalizers: &[&str], applied: &Value, declared: Value| {
+        let schema = json!({"openAPIV3Schema": {"properties": {"spec": declared}}});
+        let setup = [step("create", &json!({"spec": {"versions": [{"schema": schema}]}}))];
         let entry = json!({"manager": "m", "operation": "Apply", "fieldsV1": {"f:spec": {}}});
         let metadata =
             json!({"uid": "u", "deletionTimestamp": "<time>", "finalizers": finalizers, "managedFields": [entry]});
         let [ours, theirs] = [json!({"a": 1}), json!({"a": 1, "b": 1})].map(|spec| thing(&metadata, &spec));
-        is_intended("apply", &json!({"spec": applied}), &ours, &theirs)
+        is_intended_after(&setup, "apply", &json!({"spec": applied}), &ours, &theirs)
     };
-    assert!(is_excused(&[], &json!({"b": 1})));
-    assert!(!is_excused(&["a/b"], &json!({"b": 1})) && !is_excused(&[], &json!({"a": 1})));
+    let (a, b) = (json!({"a": 1}), json!({"b": 1}));
+    assert!(is_excused(&[], &b, json!({})));
+    assert!(!is_excused(&["a/b"], &b, json!({})) && !is_excused(&[], &a, json!({})));
+    assert!(!is_excused(&[], &b, json!({"properties": {"b": {}}})));
+    assert!(!is_excused(&[], &b, json!({"x-kubernetes-preserve-unknown-fields": true})));
 }
 
 #[test]
