@@ -72,7 +72,7 @@ impl CronJobController {
                 return Err(error);
             }
         };
-        if controller_of(&job.metadata).is_none_or(|owner| owner.uid != cron.uid()) {
+        if job.controller_uid() != Some(cron.uid()) {
             // Another job has the name, so this is no run of the CronJob.
             return Ok(plan.status.clone());
         }

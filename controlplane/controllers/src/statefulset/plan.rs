@@ -46,11 +46,15 @@ fn is_settled(set: &StatefulSet, pod: &Pod, now: Timestamp) -> bool {
     !pod.is_terminating() && pods::available_in(pod, min_ready, now).is_some_and(|wait| wait.is_zero())
 }
 
+fn by_ordinal<'a>(set: &StatefulSet, all: &'a [Arc<Pod>]) -> BTreeMap<i32, &'a Arc<Pod>> {
+    all.iter().filter_map(|pod| Some((ordinal(set, pod)?, pod))).collect()
+}
+
 /// The next steps. An ordered set takes one at a time, and only when all pods before it are settled; a parallel one creates and
 /// removes up to [`REPLICA_BURST_MAX`] at once. Updates go from the last pod to the first in both.
 pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now: Timestamp) -> Vec<Step> {
     let wanted = ordinals(set);
-    let by_ordinal: BTreeMap<i32, &Arc<Pod>> = all.iter().filter_map(|pod| Some((ordinal(set, pod)?, pod))).collect();
+    let by_ordinal = by_ordinal(set, all);
     // Not the status' count: it still has a pod that was deleted without a grace period.
     let is_current = |pod: &&&Arc<Pod>| pod.label(REVISION_LABEL) == Some(revisions.current) && !pod.is_terminating();
     let current = by_ordinal.range(wanted.clone()).map(|(_, pod)| pod).filter(is_current).count();
@@ -101,11 +105,11 @@ pub(super) fn given_up<'a>(set: &StatefulSet, all: &'a [Arc<Pod>], now: Timestam
 /// that is missing or not settled.
 pub(super) fn mislabeled<'a>(set: &StatefulSet, all: &'a [Arc<Pod>], now: Timestamp) -> Vec<(i32, &'a Pod)> {
     let wanted = ordinals(set);
-    let by_ordinal: BTreeMap<i32, &Pod> = all.iter().filter_map(|pod| Some((ordinal(set, pod)?, &**pod))).collect();
-    let is_reached =
-        |((number, pod), next): &((&i32, &&Pod), i32)| !is_ordered(set) || *number == next && is_settled(set, pod, now);
-    let reached = by_ordinal.range(wanted.clone()).zip(wanted).take_while(is_reached);
-    let numbered = reached.map(|((number, pod), _)| (*number, *pod));
+    let kept = by_ordinal(set, all).into_iter().filter(|(number, _)| wanted.contains(number));
+    let is_reached = |((number, pod), next): &((i32, &Arc<Pod>), i32)| {
+        !is_ordered(set) || number == next && is_settled(set, pod, now)
+    };
+    let numbered = kept.zip(wanted.clone()).take_while(is_reached).map(|((number, pod), _)| (number, &**pod));
     numbered.filter(|(_, pod)| is_mislabeled(pod) && !pods::is_finished(pod)).take(REPLICA_BURST_MAX).collect()
 }
 

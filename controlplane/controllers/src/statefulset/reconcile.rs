@@ -81,6 +81,11 @@ impl StatefulSetController {
         Ok(())
     }
 
+    /// The existing claims of the pod with this number.
+    fn claims_of(&self, set: &StatefulSet, ordinal: i32) -> Vec<Arc<PersistentVolumeClaim>> {
+        claims::of_pod(set, ordinal).iter().filter_map(|claim| self.claims.get(&claim.key())).collect()
+    }
+
     async fn create_claims(&self, set: &StatefulSet, ordinal: i32) -> ClientResult<()> {
         for claim in claims::of_pod(set, ordinal) {
             if self.claims.get(&claim.key()).is_none() {
@@ -118,9 +123,8 @@ impl StatefulSetController {
         let template = history::template(revision).unwrap_or_else(|| set.spec.template.clone());
         let pod = identity::new_pod(set, ordinal, revision.name(), &template);
         let said = |outcome: &str| format!("create Pod {} in StatefulSet {} {outcome}", pod.name(), set.name());
-        let mut existing = claims::of_pod(set, ordinal).into_iter().filter_map(|claim| self.claims.get(&claim.key()));
         // A pod that has a node would keep such a claim forever. The claim's removal wakes the set.
-        if let Some(claim) = existing.find(|claim| claim.is_terminating()) {
+        if let Some(claim) = self.claims_of(set, ordinal).iter().find(|claim| claim.is_terminating()) {
             let outcome = format!("failed error: pvc {} is being deleted", claim.name());
             self.pods.events.warning(set, "FailedCreate", said(&outcome));
             return Ok(());
@@ -252,9 +256,7 @@ impl Reconciler for StatefulSetController {
             self.report_updates(&set, &pods, &changed);
             // Before the steps delete these pods, and also if somebody else has.
             for (ordinal, pod) in plan::given_up(&set, &pods, now) {
-                let wanted = claims::of_pod(&set, ordinal);
-                let existing = wanted.iter().filter_map(|claim| self.claims.get(&claim.key())).collect();
-                self.tie_claims(&set, existing, Some(pod)).await?;
+                self.tie_claims(&set, self.claims_of(&set, ordinal), Some(pod)).await?;
             }
         }
         // Before the steps, which may fail for a long time.

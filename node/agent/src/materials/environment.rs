@@ -62,7 +62,7 @@ impl Environment<'_> {
             return Ok(Some(fields::resource_field(config, pod, self.container, resource)?));
         }
         let Some(r) = &source.file_key_ref else { return Ok(None) };
-        let missing = || format!("couldn't find key {} in file {} of volume {}", r.key, r.path, r.volume_name);
+        let missing = || format!("volume {} has no file {} with the key {}", r.volume_name, r.path, r.key);
         required(self.file_key(r).await?, r.optional, missing)
     }
 

@@ -67,7 +67,9 @@ pub(super) fn of_pod(view: &View, is_running: bool) -> (Option<List>, Option<Res
             totals.retain(|name, _| own.contains_key(name) || OF_CGROUP.contains(&name.as_str()));
         }
         // A kubelet takes these from the cgroup and from the spec, which have them without the overhead.
-        requests.retain(|name, _| name != "cpu" || Qos::of(view.pod) != Qos::BestEffort);
+        if Qos::of(view.pod) == Qos::BestEffort {
+            requests.remove("cpu");
+        }
         requests.extend(amounts(own, Side::Requests).remove_entry("memory"));
     }
     let resources = ResourceRequirements { requests: list(requests), limits: list(limits), claims: None };

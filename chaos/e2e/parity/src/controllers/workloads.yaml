@@ -507,7 +507,11 @@ workloads:
       - [*suspend, stop]
       - [{any: [*new-image, *restart, *tolerate]}, *suspend]
       - {any: [*disown, *loss]}
-      - {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {any: [{finalizers!: null}, {annotations!: {batch.kubernetes.io/job-completion-index!: "0"}}]}}}}
+      - {change!: {kind!: Pod, pick!: *pick, patch!: {metadata!: {finalizers!: null}}}}
+      # Of two pods for one index that are equally ready, Kubernetes keeps a random one.
+      - - start
+        - {pod!: {pick!: {any: [0, 1]}, event!: {is!: unready}}}
+        - {change!: {kind!: Pod, pick!: 1, patch!: {metadata!: {annotations!: {batch.kubernetes.io/job-completion-index!: "0"}}}}}
       - {patch!: {spec!: {any: [{backoffLimit!: *history}, {ttlSecondsAfterFinished!: 0}]}}}
       - [*delete, recreate]
 

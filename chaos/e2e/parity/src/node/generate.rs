@@ -6,7 +6,7 @@ use rand::{rngs::StdRng, Rng, SeedableRng};
 use serde::Deserialize;
 use serde_json::{json, Value};
 
-use super::program::Program;
+use super::{conflicts, program::Program};
 use crate::generate::template::{catalog, sample, Extent};
 
 /// Few, because the delay before a container's restart doubles each time.
@@ -33,13 +33,14 @@ pub(super) static CATALOG: LazyLock<Catalog> = LazyLock::new(|| catalog(include_
 #[allow(clippy::expect_used, reason = "a test makes many programs")]
 pub(super) fn program(seed: u64) -> Program {
     let random = &mut StdRng::seed_from_u64(seed);
-    let spec = sample(random, &CATALOG.spec, Extent::Whole);
+    let mut spec = sample(random, &CATALOG.spec, Extent::Whole);
+    conflicts::resolve(&mut spec);
     let mut templates = vec![&CATALOG.step; random.random_range(STEPS)];
     templates.push(&CATALOG.logs);
     templates.extend(random.random_bool(0.5).then_some(&CATALOG.last));
     let steps: Vec<Value> = templates.into_iter().map(|template| sample(random, template, Extent::Whole)).collect();
     let steps = serde_json::from_value(json!(steps)).expect("each template is a step");
-    Program { spec, steps }.without_dangling_mounts().without_shared_ports()
+    Program { spec, steps }.without_dangling_mounts()
 }
 
 #[cfg(test)]

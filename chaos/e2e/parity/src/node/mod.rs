@@ -6,6 +6,7 @@
 
 mod cluster;
 mod compare;
+mod conflicts;
 mod generate;
 mod process;
 mod program;

@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::generate::remove;
-
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Program {
@@ -68,19 +66,6 @@ impl Program {
                     if let Some(Value::Array(list)) = container.get_mut(list) {
                         list.retain(|item| item.pointer(volume).is_none_or(|name| volumes.contains(name)));
                     }
-                }
-            }
-        }
-        self
-    }
-
-    /// On the node's network, a probe or a hook could reach the pod of another program.
-    pub(super) fn without_shared_ports(mut self) -> Self {
-        let is_shared = self.spec["hostNetwork"] == true;
-        for (field, _) in CONTAINERS.into_iter().filter(|_| is_shared) {
-            for container in items_mut(self.spec.get_mut(field)) {
-                for pointer in ["/ports", "/startupProbe", "/readinessProbe", "/livenessProbe", "/lifecycle/preStop"] {
-                    remove(container, pointer);
                 }
             }
         }

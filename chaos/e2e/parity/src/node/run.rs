@@ -21,6 +21,7 @@ use super::{
     state::State,
 };
 use crate::{
+    plain::pattern_of,
     program::NAMESPACE,
     steps::{failure, picked, refusal},
     text,
@@ -129,7 +130,10 @@ impl<'a> Run<'a> {
     }
 
     fn without_ips(&self, view: &Value) -> Value {
-        let text = self.service_ips.iter().fold(view.to_string(), |text, address| text.replace(address, "SERVICE_IP"));
+        // One address can be the start of another.
+        let text = self.service_ips.iter().fold(view.to_string(), |text, address| {
+            pattern_of(&format!(r"{}\b", regex::escape(address))).replace_all(&text, "SERVICE_IP").into_owned()
+        });
         serde_json::from_str(&text).unwrap_or_default()
     }
 

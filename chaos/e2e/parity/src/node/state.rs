@@ -22,7 +22,7 @@ const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the
 const EPHEMERAL: &str = "A resize of a pod's own limits also applies to its ephemeral containers.";
 const PULL: &str = "A container's image is pulled after its environment and its mounts are prepared.";
 const WORDS: &str =
-    "The errors about a `subPath`, `runAsNonRoot` and an ephemeral container's target have other words.";
+    "The errors about a `subPath`, a `fileKeyRef`, `runAsNonRoot` and an ephemeral container's target have other words.";
 const NEVER_RAN: &str =
     "In a deleted pod whose last init container is a sidecar, containers that never ran stay waiting.";
 pub(super) const REJECTED: &str = "A rejected pod's status stays as it is.";
@@ -51,8 +51,9 @@ pub const INTENDED: [&str; 15] = [
     MISSING_KEY,
 ];
 
-static REWORDED: LazyLock<Regex> =
-    LazyLock::new(|| pattern_of("subPath|^missing value for|non-root|runAsNonRoot|target container"));
+static REWORDED: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of("subPath|^missing value for|non-root|runAsNonRoot|target container|env file|file .*variables")
+});
 
 /// What differs between any two runs, and what stands for it.
 static RANDOM: LazyLock<[(Regex, &str); 7]> = LazyLock::new(|| {
@@ -143,13 +144,10 @@ impl State {
             for (name, amount) in ours.pod["status"]["resources"][side].as_object().into_iter().flatten() {
                 let own = &mut theirs.pod["status"]["resources"][side][name];
                 // A kubelet may read the cgroup after its cleanup has reduced the CPU weight to the minimum.
-                // It may also repeat the memory request of the running pod, which lacks the overhead.
-                let is_outdated = match (side, name.as_str()) {
-                    ("requests", "cpu") => *own == "2m",
-                    ("requests", "memory") => *own == ours.pod["spec"]["resources"]["requests"]["memory"],
-                    _ => false,
-                };
-                if own.is_null() || is_outdated {
+                let is_reduced = (side, name.as_str()) == ("requests", "cpu") && *own == "2m";
+                // If the cgroup is already gone, it repeats the pod's spec, which lacks the overhead.
+                let is_of_spec = *own == ours.pod["spec"]["resources"][side][name];
+                if own.is_null() || is_reduced || is_of_spec {
                     own.clone_from(amount);
                 }
             }

@@ -107,13 +107,17 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         let (claim, _) = one.at.strip_prefix("/PersistentVolumeClaim ")?.split_once("/0/metadata/owners")?;
         ordinal_of(claim)
     };
+    // Kubernetes waits for such a claim without a word. We try to create its pod, which fails if the claim is terminating.
+    let is_of_kept_claim = |one: &Difference| {
+        ADOPTION.is_match(&one.at) || one.theirs.is_none() && one.at == "/events/StatefulSet Warning FailedCreate"
+    };
     if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
         Some(SUSPENDED)
     } else if is_recreated && theirs.has_waiting_set() && all(is_adoption)
         || differences.iter().all(|one| claim_owners(one).is_some_and(|ordinal| theirs.waits_for_pod(ordinal)))
     {
         Some(CLAIMS)
-    } else if theirs.has_condemned_claim() && all(|one| ADOPTION.is_match(&one.at)) {
+    } else if theirs.has_condemned_claim() && differences.iter().all(is_of_kept_claim) {
         Some(REGROWN)
     } else if differences.iter().all(is_early_claim) {
         Some(BATCHES)

@@ -1,0 +1,54 @@
+//! Removes from a sampled pod what does not go with the rest of it. `pods.yaml` chooses each field independently.
+
+use serde_json::{json, Value};
+
+use super::program::{items, items_mut, CONTAINERS};
+use crate::generate::remove;
+
+pub(super) fn resolve(spec: &mut Value) {
+    make_valid(spec);
+    avoid_shared_ports(spec);
+    avoid_intended_differences(spec);
+}
+
+/// The API server would reject these combinations.
+fn make_valid(spec: &mut Value) {
+    let is_set = |field: &str| spec[field] == true;
+    let conflicts = [
+        ("/dnsPolicy", spec["dnsPolicy"] == "None" && spec["dnsConfig"].is_null()),
+        ("/hostnameOverride", is_set("hostNetwork") || is_set("setHostnameAsFQDN")),
+        ("/securityContext/sysctls", is_set("hostNetwork")),
+        ("/shareProcessNamespace", is_set("hostPID")),
+    ];
+    conflicts.into_iter().filter(|(_, exists)| *exists).for_each(|(pointer, _)| remove(spec, pointer));
+    if spec["restartPolicy"] == "Never" {
+        edit_containers(spec, |container| remove(container, "/resizePolicy"));
+    }
+}
+
+/// On the node's network, a probe or a hook could reach the pod of another program.
+fn avoid_shared_ports(spec: &mut Value) {
+    if spec["hostNetwork"] == true {
+        for pointer in ["/ports", "/startupProbe", "/readinessProbe", "/livenessProbe", "/lifecycle/preStop"] {
+            edit_containers(spec, |container| remove(container, pointer));
+        }
+    }
+}
+
+/// docs/concepts/nodes.md lists both.
+fn avoid_intended_differences(spec: &mut Value) {
+    let writes_variables = items(&spec["initContainers"]).any(|init| init["command"].to_string().contains("variables"));
+    if !writes_variables {
+        edit_containers(spec, |container| remove(container, "/env/0/valueFrom/fileKeyRef/optional"));
+    }
+    if spec["resources"]["limits"]["cpu"].is_string() && spec["containers"][0]["resources"]["limits"]["cpu"].is_null() {
+        let files = items_mut(spec.get_mut("volumes")).flat_map(|one| items_mut(one.pointer_mut("/downwardAPI/items")));
+        for resource in files.filter_map(|file| file.pointer_mut("/resourceFieldRef/resource")) {
+            *resource = json!("requests.cpu");
+        }
+    }
+}
+
+fn edit_containers(spec: &mut Value, edit: impl Fn(&mut Value)) {
+    CONTAINERS.iter().for_each(|(field, _)| items_mut(spec.get_mut(field)).for_each(&edit));
+}
