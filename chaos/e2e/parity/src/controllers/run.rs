@@ -142,9 +142,6 @@ impl<'a> Run<'a> {
             Step::Node { pick, patch } => {
                 let Some(node) = picked(state.objects("Node"), *pick) else { return Ok(()) };
                 merge(&self.cluster.api("Node", ""), meta::name(node), patch.clone()).await?;
-                // Kubernetes looks at a DaemonSet again only if the node needs a pod or must lose one, and at a
-                // Service not at all.
-                self.poke_one(meta::kind(workload), name).await?;
             }
             Step::Start => {
                 let waits = |pod: &&Value| pod["status"]["phase"] == "Pending" && !is_terminating(pod);
@@ -171,29 +168,38 @@ impl<'a> Run<'a> {
                 let pods = state.objects("Pod").filter(|pod| !kubelet::has_finished(pod));
                 let Some(pod) = picked(pods, *pick) else { return Ok(()) };
                 self.befall(pod, *event, time).await?;
-                if matches!(event, PodEvent::Relabeled) {
-                    // Kubernetes does not look at a budget again when a pod leaves it.
-                    self.poke(state, "PodDisruptionBudget").await?;
-                } else if meta::kind(workload) == "Service" {
-                    // Nor at a Service when a pod finishes that was not ready.
-                    self.poke_one("Service", name).await?;
-                }
             }
         }
-        // Nor does it look at a StatefulSet when an orphan frees a pod's name.
+        self.wake_controllers(step, state).await
+    }
+
+    /// Pokes the objects whose controller in Kubernetes does not notice this step.
+    async fn wake_controllers(&self, step: &Step, state: &State) -> ClientResult<()> {
+        let workload = &self.program.workload;
+        let (kind, name) = (meta::kind(workload), meta::name(workload));
+        match step {
+            // It looks at a DaemonSet only if the node needs a pod or must lose one, and at a Service not at all.
+            Step::Node { .. } => self.poke_one(kind, name).await?,
+            // It does not look at a budget when a pod leaves it.
+            Step::Pod { event: PodEvent::Relabeled, .. } => self.poke(state, "PodDisruptionBudget").await?,
+            // Nor at a Service when a pod finishes that was not ready.
+            Step::Pod { .. } if kind == "Service" => self.poke_one(kind, name).await?,
+            // Nor at a workload when its ControllerRevisions or claims change, or a terminating pod loses its owner.
+            Step::Change { kind: changed, .. } | Step::Remove { kind: changed, .. }
+                if ["ControllerRevision", "PersistentVolumeClaim", "Pod"].contains(&changed.as_str()) =>
+            {
+                self.poke(state, kind).await?;
+            }
+            _ => {}
+        }
+        // Nor at a StatefulSet when an orphan frees a pod's name.
         if state.objects("Pod").any(|pod| is_terminating(pod) && meta::owner_references(pod).is_empty())
             && matches!(step, Step::Stop | Step::Pod { .. })
         {
             self.poke(state, "StatefulSet").await?;
         }
-        // Nor at a workload when its ControllerRevisions or claims change, or a terminating pod loses its owner.
-        if let Step::Change { kind, .. } | Step::Remove { kind, .. } = step {
-            if ["ControllerRevision", "PersistentVolumeClaim", "Pod"].contains(&kind.as_str()) {
-                self.poke(state, meta::kind(workload)).await?;
-            }
-        }
         // It looks at a claim only every 15 s when volumes change, and at a volume when a pending claim is deleted.
-        if meta::kind(workload) == "PersistentVolumeClaim" {
+        if kind == "PersistentVolumeClaim" {
             if !matches!(step, Step::Delete(_)) {
                 self.poke(state, "PersistentVolumeClaim").await?;
             }

@@ -43,6 +43,19 @@ fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
 }
 
 #[test]
+fn only_we_may_fail_to_create_the_pod_of_a_kept_claim() {
+    let explained = |owner: &str, ours: Option<bool>, theirs: Option<bool>| {
+        let claim = json!({"metadata": {"name": "data-w-0", "ownerReferences": [{"kind": owner}]}});
+        let state = state(&[("StatefulSet", json!({"spec": {"replicas": 1}})), ("PersistentVolumeClaim", claim)]);
+        let at = "/events/StatefulSet Warning FailedCreate".into();
+        let program = Program { workload: json!({"kind": "StatefulSet"}), ..generate::program(1) };
+        explain(&program, &state, &[Difference { at, ours: ours.map(Into::into), theirs: theirs.map(Into::into) }])
+    };
+    assert_eq!(explained("Pod", Some(true), None), Some(REGROWN));
+    assert_eq!([explained("Pod", None, Some(true)), explained("StatefulSet", Some(true), None)], [None; 2]);
+}
+
+#[test]
 fn the_owner_of_a_claim_is_excused_only_while_its_pod_is_missing() {
     let explained = |claim: &str| {
         let pod = json!({"metadata": {"name": "w-0", "ownerReferences": [{"controller": true}]}});
