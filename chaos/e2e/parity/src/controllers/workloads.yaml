@@ -480,7 +480,7 @@ workloads:
     moves:
       - start
       - [stop, start]
-      - {any: [*new-image, *restart, *forget, {patch!: {spec!: {template!: {spec!: {hostNetwork!: *either}}}}}]}
+      - {any: [*new-image, *restart, *forget, {patch!: {spec!: {template!: {spec!: {hostNetwork!: {any: [true, null]}}}}}}]}
       - *revision
       - {any: [*disown, *outdate]}
       - {node!: {pick!: *pick, patch!: {metadata!: {labels!: {disk!: {any: [x, x, null]}}}}}}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use keelstone_machinery::meta;
+use keelstone_machinery::{constants::UPDATE_MANAGERS_MAX, meta};
 use serde_json::{json, Value};
 
 use super::ADDED_HOSTS;
@@ -322,6 +322,17 @@ impl Mismatch<'_> {
             && value("", self.ours) == value("", self.before)
     }
 
+    pub(super) fn has_entry_before_ancient(&self) -> bool {
+        let is_ancient = |entry: &Value| entry["manager"] == "ancient-changes";
+        let updates = meta::managed_fields(self.before).iter().filter(|entry| entry["operation"] == "Update");
+        let oldest = updates.clone().min_by_key(|entry| (text(&entry["time"]), text(&entry["manager"])));
+        updates.clone().count() >= UPDATE_MANAGERS_MAX
+            && updates.clone().any(is_ancient)
+            && !oldest.is_some_and(is_ancient)
+            && meta::managed_fields(self.ours).iter().any(is_ancient)
+            && self.is_only_in(&[OWNERS])
+    }
+
     pub(super) fn loses_metrics(&self) -> bool {
         let (spec, metrics) = (&self.before["spec"], &self.before["spec"]["metrics"]);
         let percent = &metrics[0]["resource"]["target"]["averageUtilization"];
@@ -348,6 +359,11 @@ impl Mismatch<'_> {
         self.codes.1 == 200
             && self.is_only_in(&[OWNERS, GENERATION])
             && takes_unchanged(self.ours, self.theirs, self.before)
+    }
+
+    pub(super) fn gives_external_name_an_address(&self) -> bool {
+        let spec = &self.theirs["spec"];
+        self.codes == (422, 200) && spec["type"] == "ExternalName" && !text(&spec["clusterIP"]).is_empty()
     }
 
     pub(super) fn gives_headless_a_selector(&self) -> bool {

@@ -56,6 +56,31 @@ fn a_pruned_field_explains_only_an_immutable_field_above_it() {
 }
 
 #[test]
+fn only_kubernetes_may_drop_ancient_changes_and_only_after_an_older_entry() {
+    let with = |managers: &[(&str, &str)], others: usize| {
+        let all = managers.iter().chain(std::iter::repeat_n(&("other", "2002"), others));
+        let entries = all.map(|(manager, time)| json!({"manager": manager, "operation": "Update", "time": time}));
+        json!({"metadata": {"managedFields": entries.collect::<Vec<_>>()}})
+    };
+    let [ancient, older, newer] = [("ancient-changes", "2001"), ("scaler", ""), ("scaler", "2003")];
+    let (merged, dropped, patch) = (with(&[ancient], 9), with(&[older], 9), step("merge patch", &json!({})));
+    let is_intended = |before: Value, ours, theirs| is_intended_from(&before, &[], &patch, ours, theirs);
+    assert!(is_intended(with(&[ancient, older], 9), &merged, &dropped));
+    assert!(!is_intended(with(&[ancient, older], 9), &dropped, &merged));
+    assert!(!is_intended(with(&[ancient, newer], 9), &merged, &dropped));
+    assert!(!is_intended(with(&[ancient, older], 7), &merged, &dropped));
+}
+
+#[test]
+fn only_an_external_name_with_an_address_may_be_refused() {
+    let refusal = invalid("spec.clusterIPs", "Forbidden: may not be set for ExternalName services");
+    let is_intended = |spec| is_intended("update", &Value::Null, &refusal, &json!({"spec": spec}));
+    assert!(is_intended(json!({"type": "ExternalName", "clusterIP": "192.0.2.2"})));
+    assert!(!is_intended(json!({"type": "ExternalName"})));
+    assert!(!is_intended(json!({"type": "ClusterIP", "clusterIP": "192.0.2.2"})));
+}
+
+#[test]
 fn only_kubernetes_may_keep_a_name_conflict_and_only_with_the_same_accepted_names() {
     let with = |status: &str, singular: &str| {
         let conditions = json!([{"type": "NamesAccepted", "status": status}]);
