@@ -23,6 +23,7 @@ const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
 const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
+const REDEEMED: &str = "A pod that succeeds for a failed index completes that index.";
 const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
 const PAUSED: &str = "A paused Deployment keeps a ReplicaSet that it has just scaled up.";
 const RESUMED: &str = "A resumed Deployment is `Progressing` as soon as it creates a ReplicaSet.";
@@ -40,7 +41,7 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 19] = [
+pub const INTENDED: [&str; 20] = [
     HASHES,
     MESSAGES,
     TAINTS,
@@ -48,6 +49,7 @@ pub const INTENDED: [&str; 19] = [
     REVISIONS,
     ORPHANS,
     SUSPENDED,
+    REDEEMED,
     CLAIMS,
     PAUSED,
     RESUMED,
@@ -113,6 +115,8 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
     };
     if theirs.has_stuck_job() && differences.iter().all(is_of_end) {
         Some(SUSPENDED)
+    } else if theirs.has_uncounted_success() && differences.iter().any(|one| one.at.ends_with("/failedIndexes")) {
+        Some(REDEEMED)
     } else if is_recreated && theirs.has_waiting_set() && all(is_adoption)
         || differences.iter().all(|one| claim_owners(one).is_some_and(|ordinal| theirs.waits_for_pod(ordinal)))
     {
@@ -206,6 +210,12 @@ impl State {
         let mut unstarted =
             self.objects("Job").map(|job| &job["status"]).filter(|status| status["startTime"].is_null());
         unstarted.any(|status| status["conditions"].as_array().is_some_and(|all| all.iter().any(is_decided)))
+    }
+
+    /// The case of [`REDEEMED`]: kube-apiserver refuses a status in which an index has both failed and completed.
+    fn has_uncounted_success(&self) -> bool {
+        let is_tracked = |pod: &Value| meta::finalizers(pod).contains(&"batch.kubernetes.io/job-tracking");
+        self.objects("Pod").any(|pod| pod["status"]["phase"] == "Succeeded" && is_tracked(pod))
     }
 
     /// The case of [`CLAIMS`]: Kubernetes stops at the first pod that is not available.

@@ -43,6 +43,21 @@ fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
 }
 
 #[test]
+fn a_failed_index_is_excused_only_if_kubernetes_cannot_count_a_success() {
+    let explained = |phase: &str, finalizers: &[&str], field: &str| {
+        let pod = json!({"metadata": {"finalizers": finalizers}, "status": {"phase": phase}});
+        explained("Pod", Some(&pod), &[&format!("-/Job w/0/status/{field}")])
+    };
+    let tracked = &["batch.kubernetes.io/job-tracking"];
+    assert_eq!(explained("Succeeded", tracked, "failedIndexes"), Some(REDEEMED));
+    assert_eq!(explained("Succeeded", tracked, "failed"), None);
+    assert_eq!(
+        [explained("Failed", tracked, "failedIndexes"), explained("Succeeded", &[], "failedIndexes")],
+        [None; 2]
+    );
+}
+
+#[test]
 fn only_we_may_fail_to_create_the_pod_of_a_kept_claim() {
     let explained = |owner: &str, ours: Option<bool>, theirs: Option<bool>| {
         let claim = json!({"metadata": {"name": "data-w-0", "ownerReferences": [{"kind": owner}]}});
