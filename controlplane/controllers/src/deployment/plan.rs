@@ -168,7 +168,7 @@ impl<'a> Draft<'a> {
 
     fn replace(&mut self, set: &ReplicaSet) {
         let all = self.old.iter_mut().chain(&mut self.new);
-        all.filter(|known| known.name() == set.name()).for_each(|known| *known = set.clone());
+        all.filter(|known| is_same(known, set)).for_each(|known| *known = set.clone());
     }
 
     /// One write for each set: later changes go into an earlier action of this plan.
@@ -176,7 +176,7 @@ impl<'a> Draft<'a> {
         // The API takes no other, whatever it once stored.
         set.spec.replicas = Some(sets::replicas(&set));
         let position = self.plan.actions.iter().position(|action| match action {
-            Action::Create(other) | Action::Update(other) => other.name() == set.name(),
+            Action::Create(other) | Action::Update(other) => is_same(other, &set),
             Action::Delete(_) => false,
         });
         // It moves to the end, so that events follow what they speak of.
@@ -213,6 +213,11 @@ impl<'a> Draft<'a> {
         }
         self.plan.status = Some(changed);
     }
+}
+
+/// The set that is to be created has no UID yet, and has the name of an old one if their hashes collide.
+fn is_same(a: &ReplicaSet, b: &ReplicaSet) -> bool {
+    a.name() == b.name() && a.uid() == b.uid()
 }
 
 /// The reason of all events of a plan.
