@@ -137,10 +137,11 @@ fn keep_allocated(spec: &mut Value, old: &Value) {
             copy(spec, old_spec, "clusterIP");
             copy(spec, old_spec, "clusterIPs");
         }
-        for key in ["ipFamilies", "ipFamilyPolicy"] {
-            if is_empty(spec, key) {
-                copy(spec, old_spec, key);
-            }
+        if is_empty(spec, "ipFamilies") {
+            copy(spec, old_spec, "ipFamilies");
+        }
+        if !has(spec, "ipFamilyPolicy") {
+            copy(spec, old_spec, "ipFamilyPolicy");
         }
     }
     keep_node_ports(spec, old_spec);

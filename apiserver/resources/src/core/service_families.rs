@@ -9,7 +9,7 @@ use serde_json::{json, Value};
 use super::service::{is_headless, is_unmanaged, join_cluster_ips};
 use super::service_validation::check_families;
 use crate::check;
-use crate::json::{at, copy, default_if_zero, is_empty, items, set, text};
+use crate::json::{at, copy, default_if_zero, has, is_empty, items, set, text};
 
 const POLICY: &str = "ipFamilyPolicy";
 const FAMILIES: &str = "ipFamilies";
@@ -68,8 +68,11 @@ fn may_have_foreign_family(spec: &Value) -> bool {
 fn carry_over(spec: &mut Value, old: &Value, has_ipv6: bool) {
     // This default of an unmanaged Service would be refused with a selector.
     let is_refused = !has_ipv6 && is_unmanaged(old) && text(old, POLICY) == REQUIRE && !is_empty(spec, "selector");
+    // An empty policy is invalid, not absent.
+    let keeps_policy = !is_refused && !has(spec, POLICY);
     // No address ties a headless Service to its families, so it gets the default ones.
-    for (key, is_kept) in [("clusterIP", true), (ADDRESSES, true), (POLICY, !is_refused), (FAMILIES, !is_headless(old))]
+    for (key, is_kept) in
+        [("clusterIP", true), (ADDRESSES, true), (POLICY, keeps_policy), (FAMILIES, !is_headless(old))]
     {
         if is_kept && is_empty(spec, key) {
             copy(spec, old, key);

@@ -159,7 +159,10 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn owns_empty_lifecycle(&self) -> bool {
-        self.differences.iter().all(|one| one.at.ends_with("/f:lifecycle") && one.ours.is_none())
+        // A manager may own nothing else of the container.
+        let is_of_it =
+            |one: &Difference| one.at.ends_with("/f:lifecycle") || one.theirs == Some(json!({"f:lifecycle": {}}));
+        self.differences.iter().all(|one| one.ours.is_none() && is_of_it(one))
     }
 
     pub(super) fn counts_empty_lifecycle(&self) -> bool {

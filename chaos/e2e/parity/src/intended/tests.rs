@@ -308,6 +308,14 @@ fn an_item_without_its_key_is_excused_only_if_a_json_patch_leaves_it_alone() {
 }
 
 #[test]
+fn a_container_that_only_kubernetes_tracks_is_excused_only_for_its_lifecycle() {
+    let with = |containers| json!({"metadata": {"managedFields": [{"fieldsV1": {"f:containers": containers}}]}});
+    let is_excused =
+        |second| is_intended("merge patch", &json!({}), &with(json!({"a": {}})), &with(json!({"a": {}, "b": second})));
+    assert!(is_excused(json!({"f:lifecycle": {}})) && !is_excused(json!({"f:lifecycle": {}, "f:image": {}})));
+}
+
+#[test]
 fn only_an_empty_lifecycle_may_be_refused_by_kubernetes_alone() {
     let is_excused = |lifecycle: Value| {
         let pod = json!({"spec": {"initContainers": [{"lifecycle": lifecycle}]}});
