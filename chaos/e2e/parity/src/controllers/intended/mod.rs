@@ -20,6 +20,7 @@ const MESSAGES: &str =
     "The wording of events differs, and that of the conditions `ReplicaFailure` and `DisruptionAllowed`.";
 const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediately.";
 const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
+const OWNERLESS: &str = "A PodDisruptionBudget may report earlier that the ReplicaSet of a terminating pod is gone.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
 const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
@@ -41,11 +42,12 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 20] = [
+pub const INTENDED: [&str; 21] = [
     HASHES,
     MESSAGES,
     TAINTS,
     BUDGETS,
+    OWNERLESS,
     REVISIONS,
     ORPHANS,
     SUSPENDED,
@@ -100,6 +102,7 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
     let is_adoption =
         |one: &Difference| one.theirs.is_none() && !one.at.contains("/owners/") && ADOPTION.is_match(&one.at);
     let is_updated_count = |one: &Difference| one.at.ends_with("/updatedNumberScheduled");
+    let is_early_failure = |one: &Difference| one.at.ends_with("/hasFailed") && one.theirs.is_none();
     let is_other_volume = |one: &Difference| one.at.ends_with("/spec/volumeName") && one.ours.is_some();
     let is_early_claim = |one: &Difference| {
         let claim = one.at.strip_prefix("/PersistentVolumeClaim ").filter(|_| one.ours.is_none());
@@ -117,6 +120,11 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         Some(SUSPENDED)
     } else if theirs.has_uncounted_success() && differences.iter().any(|one| one.at.ends_with("/failedIndexes")) {
         Some(REDEEMED)
+    } else if theirs.has_pod_of_lost_set()
+        && differences.iter().any(is_early_failure)
+        && all(|one| BUDGET.is_match(&one.at))
+    {
+        Some(OWNERLESS)
     } else if is_recreated && theirs.has_waiting_set() && all(is_adoption)
         || differences.iter().all(|one| claim_owners(one).is_some_and(|ordinal| theirs.waits_for_pod(ordinal)))
     {
@@ -216,6 +224,14 @@ impl State {
     fn has_uncounted_success(&self) -> bool {
         let is_tracked = |pod: &Value| meta::finalizers(pod).contains(&"batch.kubernetes.io/job-tracking");
         self.objects("Pod").any(|pod| pod["status"]["phase"] == "Succeeded" && is_tracked(pod))
+    }
+
+    /// The case of [`OWNERLESS`]: the last change of a pod and the deletion of its ReplicaSet come moments apart.
+    fn has_pod_of_lost_set(&self) -> bool {
+        let is_lost = |owner: &Value| {
+            owner["kind"] == "ReplicaSet" && self.objects("ReplicaSet").all(|set| owner["uid"] != meta::uid(set))
+        };
+        self.objects("Pod").filter_map(meta::controller_of).any(is_lost)
     }
 
     /// The case of [`CLAIMS`]: Kubernetes stops at the first pod that is not available.

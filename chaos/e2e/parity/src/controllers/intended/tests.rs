@@ -58,6 +58,15 @@ fn a_failed_index_is_excused_only_if_kubernetes_cannot_count_a_success() {
 }
 
 #[test]
+fn a_budget_may_fail_only_for_a_pod_whose_replica_set_is_gone() {
+    let is_lost = |uid: &str| {
+        let pod = json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "uid": uid, "controller": true}]}});
+        state(&[("ReplicaSet", json!({"metadata": {"uid": "kept"}})), ("Pod", pod)]).has_pod_of_lost_set()
+    };
+    assert!(is_lost("gone") && !is_lost("kept"));
+}
+
+#[test]
 fn only_we_may_fail_to_create_the_pod_of_a_kept_claim() {
     let explained = |owner: &str, ours: Option<bool>, theirs: Option<bool>| {
         let claim = json!({"metadata": {"name": "data-w-0", "ownerReferences": [{"kind": owner}]}});
