@@ -3,11 +3,11 @@
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::sync::LazyLock;
 
 use keelstone_machinery::meta;
 use regex::Regex;
-use serde_json::Value;
+use serde_json::{json, Value};
 
 use super::{
     program::{Dependents, Program, Step},
@@ -303,12 +303,13 @@ impl State {
     /// The case of [`FAMILIES`]: Kubernetes confuses the new slice with the one that it reuses, and fails to create it.
     fn has_unmirrored_family(&self) -> bool {
         let is_mirror = |slice: &&Value| slice["metadata"]["ownerReferences"][0]["kind"] == "Endpoints";
-        let mirrored: BTreeSet<_> =
-            self.objects("EndpointSlice").filter(is_mirror).map(|slice| slice["addressType"].as_str()).collect();
-        let has_both = |endpoints: &Value| {
-            [r#""ip":"10."#, r#""ip":"fd00:"#].iter().all(|start| endpoints["subsets"].to_string().contains(start))
-        };
-        mirrored.len() == 1 && self.objects("Endpoints").any(has_both)
+        let mirrored = json!(self.objects("EndpointSlice").filter(is_mirror).collect::<Vec<_>>()).to_string();
+        self.objects("Endpoints").any(|endpoints| {
+            let subsets = endpoints["subsets"].to_string();
+            let ips: Vec<&str> = subsets.split(r#""ip":"#).skip(1).filter_map(|rest| rest.split('"').nth(1)).collect();
+            ["10.", "fd00:"].iter().all(|start| ips.iter().any(|ip| ip.starts_with(start)))
+                && ips.iter().any(|ip| !mirrored.contains(&format!("{ip:?}")))
+        })
     }
 
     /// The case of [`RESERVED`].

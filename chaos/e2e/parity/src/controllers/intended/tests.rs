@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::json;
-
 use super::*;
 use crate::controllers::{generate, state::Names};
 
@@ -104,6 +102,102 @@ fn a_resumed_deployment_is_excused_only_if_it_can_create_no_pod() {
     };
     assert_eq!(explained("FailedCreate", "True, under way"), Some(RESUMED));
     assert_eq!([explained("FailedCreate", "False"), explained("", "True, under way")], [None; 2]);
+}
+
+#[test]
+fn only_a_dependent_that_is_added_to_a_waiting_owner_may_be_deleted_earlier() {
+    let explained = |step, finalizer, ours| {
+        let theirs = state(&[("Secret", json!({"metadata": {"name": "w", "finalizers": [finalizer]}}))]);
+        let program = Program { steps: vec![step], ..generate::program(1) };
+        explain(&program, &theirs, &[Difference { at: "/Secret a".into(), ours, theirs: Some(true.into()) }])
+    };
+    let added = || Step::CreateOwned(Value::Null);
+    assert_eq!(explained(added(), "foregroundDeletion", None), Some(LATE));
+    assert_eq!(explained(added(), "foregroundDeletion", Some(false.into())), None);
+    assert_eq!([explained(added(), "orphan", None), explained(Step::Recreate, "foregroundDeletion", None)], [None; 2]);
+}
+
+#[test]
+fn an_intended_difference_needs_its_state_and_hides_no_other() {
+    let stuck = json!({"status": {"conditions": [{"type": "FailureTarget"}]}});
+    let expiring = json!({"spec": {"ttlSecondsAfterFinished": 0}, "status": stuck["status"]});
+    assert_eq!(explained("Job", Some(&stuck), &["-/Job w"]), None);
+    assert_eq!(explained("Job", Some(&expiring), &["/Job w"]), None);
+    let waiting = json!({"spec": {"podManagementPolicy": "OrderedReady", "replicas": 1}});
+    let paused = json!({"spec": {"paused": true, "revisionHistoryLimit": 0}});
+    for (kind, workload, place, sentence) in [
+        ("Job", Some(&stuck), "/Job w/0/status/conditions/Failed", SUSPENDED),
+        ("Job", Some(&expiring), "-/Job w", SUSPENDED),
+        ("StatefulSet", Some(&waiting), "/PersistentVolumeClaim data-w-0/0/metadata/owners", CLAIMS),
+        ("Deployment", Some(&paused), "/ReplicaSet w-hash1", PAUSED),
+        ("Job", None, "/events/Job Normal SuccessfulCreate", LAST_EVENTS),
+    ] {
+        assert_eq!(explained(kind, workload, &[place]), Some(sentence));
+        assert_eq!(explained(kind, workload, &[place, &format!("/{kind} w/0/metadata/labels")]), None, "{sentence}");
+        assert_eq!(explained(kind, Some(&json!({})), &[place]), None, "{sentence}");
+    }
+}
+
+#[test]
+fn the_first_refused_pod_must_get_its_claim() {
+    let set = json!({"spec": {"podManagementPolicy": "Parallel", "replicas": 3}});
+    let mut theirs = state(&[("StatefulSet", set), ("Pod", json!({"metadata": {"name": "w-0"}}))]);
+    assert!(!theirs.is_claim_of_later_pod("data-w-2"));
+    theirs.events.insert("StatefulSet Warning FailedCreate".into());
+    let excused = [0, 1, 2, 3].map(|ordinal| theirs.is_claim_of_later_pod(&format!("data-w-{ordinal}")));
+    assert_eq!(excused, [false, false, true, false]);
+}
+
+#[test]
+fn only_kubernetes_may_have_another_slice_and_only_an_empty_one() {
+    let (full, empty) = (json!({"spec": {"endpoints": [{}]}}), json!({}));
+    let is_spare = |ours, theirs| {
+        is_spare_slice(&Difference { at: "/EndpointSlice w-*".into(), ours: Some(ours), theirs: Some(theirs) })
+    };
+    assert!(is_spare(json!([full]), json!([full, empty])));
+    assert!(!is_spare(json!([full]), json!([full, full])) && !is_spare(json!([full, empty]), json!([full])));
+}
+
+/// Explains two different values at one place after `step`.
+fn explained_after(step: Step, theirs: &State, at: &str) -> Option<&'static str> {
+    let program = Program { steps: vec![step], ..generate::program(1) };
+    explain(&program, theirs, &[Difference { at: at.into(), ours: Some("a".into()), theirs: Some("b".into()) }])
+}
+
+#[test]
+fn the_condition_unused_must_follow_a_new_pod() {
+    let at = "/PersistentVolumeClaim w/0/status/conditions/Unused";
+    let explained = |kind| explained_after(Step::Create(json!({"kind": kind})), &state(&[]), at);
+    assert_eq!(["PersistentVolume", "Pod"].map(explained), [Some(REBOUND), None]);
+}
+
+#[test]
+fn another_volume_is_excused_only_if_the_reserved_one_has_more_access_modes() {
+    let volume = |phase, claim, modes: usize| {
+        let spec = json!({"claimRef": {"name": claim}, "accessModes": vec!["mode"; modes]});
+        ("PersistentVolume", json!({"spec": spec, "status": {"phase": phase}}))
+    };
+    let explained = |(claim, modes)| {
+        let theirs = state(&[volume("Bound", "w", 1), volume("Available", claim, modes)]);
+        explained_after(Step::Recreate, &theirs, "/PersistentVolumeClaim w/0/spec/volumeName")
+    };
+    assert_eq!([("w", 2), ("w", 1), ("other", 2)].map(explained), [Some(RESERVED), None, None]);
+}
+
+#[test]
+fn mirrored_slices_may_differ_only_if_kubernetes_lacks_an_address_of_two_families() {
+    let explained = |(ip, mirrored)| {
+        let endpoints = json!({"subsets": [{"addresses": [{"ip": "10.0.0.1"}, {"ip": ip}]}]});
+        let metadata = json!({"ownerReferences": [{"kind": "Endpoints"}]});
+        let slice = json!({"metadata": metadata, "endpoints": [{"addresses": ["10.0.0.1", mirrored]}]});
+        explained_after(
+            Step::Recreate,
+            &state(&[("Endpoints", endpoints), ("EndpointSlice", slice)]),
+            "/EndpointSlice w-*",
+        )
+    };
+    let cases = [("fd00::1", "fd00::2"), ("fd00::1", "fd00::1"), ("10.0.0.2", "10.0.0.3")];
+    assert_eq!(cases.map(explained), [Some(FAMILIES), None, None]);
 }
 
 #[test]
