@@ -62,7 +62,7 @@ pub static DAEMON_SETS: Kind = Kind {
         set_template_generation(object, template_generation(object).max(1));
     },
     prepare_update: |_, new, old| {
-        let changed = !check::same(at(new, "spec.template"), at(old, "spec.template"));
+        let changed = equal::changed(&INFO, "spec.template", new, old);
         set_template_generation(new, template_generation(old).saturating_add(i64::from(changed)));
     },
     check,

@@ -108,10 +108,12 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         let claim = one.at.strip_prefix("/PersistentVolumeClaim ").filter(|_| one.ours.is_none());
         claim.is_some_and(|name| theirs.is_claim_of_later_pod(name))
     };
-    let claim_owners = |one: &Difference| {
-        let (claim, _) = one.at.strip_prefix("/PersistentVolumeClaim ")?.split_once("/0/metadata/owners")?;
-        ordinal_of(claim)
+    let is_held_claim = |one: &Difference| {
+        let claim = one.at.strip_prefix("/PersistentVolumeClaim ").and_then(|at| at.split_once("/0/metadata/owners"));
+        let ordinal = claim.and_then(|(name, _)| ordinal_of(name)).filter(|ordinal| theirs.needs_pod(*ordinal));
+        ordinal.is_some_and(|ordinal| (0..=ordinal).any(|earlier| theirs.waits_for_pod(earlier)))
     };
+    let is_our_update = |one: &Difference| one.at.starts_with("/events/") && is_adoption(one);
     // Kubernetes waits for such a claim without a word. We try to create its pod, which fails if the claim is terminating.
     let is_of_kept_claim = |one: &Difference| {
         ADOPTION.is_match(&one.at) || one.theirs.is_none() && one.at == "/events/StatefulSet Warning FailedCreate"
@@ -126,7 +128,8 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
     {
         Some(OWNERLESS)
     } else if is_recreated && theirs.has_waiting_set() && all(is_adoption)
-        || differences.iter().all(|one| claim_owners(one).is_some_and(|ordinal| theirs.waits_for_pod(ordinal)))
+        || differences.iter().any(is_held_claim)
+            && differences.iter().all(|one| is_held_claim(one) || is_our_update(one))
     {
         Some(CLAIMS)
     } else if theirs.has_condemned_claim() && differences.iter().all(is_of_kept_claim) {
@@ -242,7 +245,8 @@ impl State {
         })
     }
 
-    /// Another case of [`CLAIMS`]: the StatefulSet needs this pod, and cannot create it or adopt it.
+    /// Another case of [`CLAIMS`]: the StatefulSet needs this pod, and cannot create it or adopt it. Kubernetes then
+    /// may not reach the later ones.
     fn waits_for_pod(&self, ordinal: i64) -> bool {
         let is_own = |pod: &Value| ordinal_of(meta::name(pod)) == Some(ordinal) && meta::controller_of(pod).is_some();
         self.needs_pod(ordinal) && !self.objects("Pod").any(is_own)

@@ -78,15 +78,18 @@ fn only_we_may_fail_to_create_the_pod_of_a_kept_claim() {
 }
 
 #[test]
-fn the_owner_of_a_claim_is_excused_only_while_its_pod_is_missing() {
+fn the_owner_of_a_claim_is_excused_only_while_its_pod_or_an_earlier_one_is_missing() {
     let explained = |claim: &str| {
-        let pod = json!({"metadata": {"name": "w-0", "ownerReferences": [{"controller": true}]}});
-        let theirs = state(&[("StatefulSet", json!({"spec": {"replicas": 2}})), ("Pod", pod)]);
+        let pod = |name| ("Pod", json!({"metadata": {"name": name, "ownerReferences": [{"controller": true}]}}));
+        let theirs = state(&[("StatefulSet", json!({"spec": {"replicas": 3}})), pod("w-0"), pod("w-2")]);
         let at = format!("/PersistentVolumeClaim {claim}/0/metadata/owners");
         let program = Program { steps: Vec::new(), ..generate::program(1) };
         explain(&program, &theirs, &[Difference { at, ours: None, theirs: Some(true.into()) }])
     };
-    assert_eq!(["data-w-0", "data-w-1", "data-w-2"].map(explained), [None, Some(CLAIMS), None]);
+    assert_eq!(
+        ["data-w-0", "data-w-1", "data-w-2", "data-w-3"].map(explained),
+        [None, Some(CLAIMS), Some(CLAIMS), None]
+    );
 }
 
 #[test]
