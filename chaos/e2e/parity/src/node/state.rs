@@ -146,7 +146,8 @@ impl State {
                 // A kubelet may read the cgroup after its cleanup has reduced the CPU weight to the minimum.
                 let is_reduced = (side, name.as_str()) == ("requests", "cpu") && *own == "2m";
                 // If the cgroup is already gone, it repeats the pod's spec, which lacks the overhead.
-                let is_of_spec = *own == ours.pod["spec"]["resources"][side][name];
+                let spec = &ours.pod["spec"];
+                let is_of_spec = spec["overhead"][name].is_string() && *own == spec["resources"][side][name];
                 if own.is_null() || is_reduced || is_of_spec {
                     own.clone_from(amount);
                 }
@@ -356,6 +357,18 @@ mod tests {
         assert!(!is_same("Running", &all, &reduced) && !is_same("Failed", &reduced, &all));
         assert!(!is_same("Running", &all, &some) && !is_same("Failed", &some, &all));
         assert!(!is_same("Failed", &all, &json!({"memory": "2Mi"})));
+    }
+
+    #[test]
+    fn only_an_overhead_excuses_the_amount_of_the_spec() {
+        let is_same = |overhead: Value| {
+            let spec = json!({"overhead": overhead, "resources": {"limits": {"cpu": "200m"}}});
+            let [ours, theirs] = ["205m", "200m"].map(|cpu| {
+                state(json!({"spec": spec, "status": {"phase": "Failed", "resources": {"limits": {"cpu": cpu}}}}))
+            });
+            ours.to_value() == theirs.completed_by(&ours).to_value()
+        };
+        assert!(is_same(json!({"cpu": "5m"})) && !is_same(Value::Null));
     }
 
     #[test]
