@@ -16,9 +16,11 @@ pub(crate) const CONDITION: &str = "DisruptionTarget";
 /// If the API fails: some of it may be done.
 pub async fn evict(client: &Client, pod: &Pod, reason: &str, message: &str) -> ClientResult<()> {
     let api = client.namespaced::<Pod>(pod.namespace());
-    if !is_marked(pod) {
+    let earlier = pods::condition(pod, CONDITION).filter(|_| is_marked(pod));
+    if earlier.is_none_or(|condition| condition.reason.as_deref() != Some(reason)) {
+        let since = earlier.and_then(|condition| condition.last_transition_time.as_ref());
         let mut marked = pod.clone();
-        mark(&mut marked, reason, message, clock::now(client.env()));
+        mark(&mut marked, reason, message, since.map_or_else(|| clock::now(client.env()), |time| time.0));
         match patch_conditions(client, &marked).await {
             Err(error) if error.is_not_found() => return Ok(()),
             marked => marked?,

@@ -21,6 +21,7 @@ const MESSAGES: &str =
 const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediately.";
 const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
 const OWNERLESS: &str = "A PodDisruptionBudget may report earlier that the ReplicaSet of a terminating pod is gone.";
+const FIRST_REASON: &str = "A terminating pod keeps its condition `DisruptionTarget` when its node gets a taint.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
 const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
@@ -42,12 +43,13 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 21] = [
+pub const INTENDED: [&str; 22] = [
     HASHES,
     MESSAGES,
     TAINTS,
     BUDGETS,
     OWNERLESS,
+    FIRST_REASON,
     REVISIONS,
     ORPHANS,
     SUSPENDED,
@@ -157,6 +159,8 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
         Some(REBOUND)
     } else if theirs.has_skipped_reservation() && differences.iter().any(is_other_volume) {
         Some(RESERVED)
+    } else if all(is_replaced_disruption) {
+        Some(FIRST_REASON)
     } else if all(is_spare_slice) {
         Some(PLACEHOLDER)
     } else if theirs.has_unmirrored_family() && all(|one| one.at.starts_with("/EndpointSlice ")) {
@@ -164,6 +168,13 @@ pub(super) fn explain(program: &Program, theirs: &State, differences: &[Differen
     } else {
         (is_gone && all(|one| one.at.starts_with("/events/"))).then_some(LAST_EVENTS)
     }
+}
+
+/// The case of [`FIRST_REASON`]. The condition that a program sets has no reason.
+fn is_replaced_disruption(one: &Difference) -> bool {
+    one.at.ends_with("/DisruptionTarget")
+        && one.ours == Some("True".into())
+        && one.theirs.as_ref().is_some_and(|theirs| theirs.to_string().contains("DeletionByTaintManager"))
 }
 
 fn is_spare_slice(one: &Difference) -> bool {

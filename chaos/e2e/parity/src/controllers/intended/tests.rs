@@ -65,6 +65,15 @@ fn a_budget_may_fail_only_for_a_pod_whose_replica_set_is_gone() {
 }
 
 #[test]
+fn a_tainted_pod_must_be_a_disruption_target_for_some_reason() {
+    let is_excused = |ours: Option<&str>| {
+        let (at, theirs) = ("/Pod w-*/0/status/conditions/DisruptionTarget".into(), "True, DeletionByTaintManager");
+        is_replaced_disruption(&Difference { at, ours: ours.map(Into::into), theirs: Some(theirs.into()) })
+    };
+    assert_eq!([Some("True"), Some("False"), None].map(is_excused), [true, false, false]);
+}
+
+#[test]
 fn only_we_may_fail_to_create_the_pod_of_a_kept_claim() {
     let explained = |owner: &str, ours: Option<bool>, theirs: Option<bool>| {
         let claim = json!({"metadata": {"name": "data-w-0", "ownerReferences": [{"kind": owner}]}});
