@@ -35,6 +35,10 @@ static ANY: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(&patterns.join("|"))
 });
 
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
 #[allow(clippy::expect_used, reason = "the patterns are constants, which every recorded test uses")]
 pub(crate) fn pattern_of(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")

@@ -9,7 +9,13 @@ use keelstone_machinery::meta;
 use regex::Regex;
 
 use super::{
-    cluster::Cluster, generate, intended::explain, program::Program, recorded::Recorded, rest::rest, run::Run,
+    cluster::Cluster,
+    generate,
+    intended::{explain, Mismatch},
+    program::Program,
+    recorded::Recorded,
+    rest::rest,
+    run::Run,
 };
 use crate::{
     generate::{pointers, remove},
@@ -37,7 +43,7 @@ impl Clusters {
         let begin = |cluster| Run::begin(cluster, program, namespace);
         let (ours, theirs) = try_join(begin(&self.ours), begin(&self.theirs)).await?;
         let mut runs = [ours, theirs.with_pokes()];
-        let mut taken = 0;
+        let (mut taken, mut before) = (0, runs[1].state());
         let differences = loop {
             let compare = |[ours, theirs]: &mut [Run<'_>; 2]| {
                 let [mut ours, mut theirs] = [ours.state(), theirs.state()];
@@ -49,6 +55,7 @@ impl Clusters {
                 break differences;
             }
             let [ours, theirs] = &mut runs;
+            before = theirs.state();
             try_join(ours.take(taken), theirs.take(taken)).await?;
             taken += 1;
         };
@@ -57,7 +64,8 @@ impl Clusters {
         try_join(ours.end(), theirs.end()).await?;
         let Some(first) = differences.first() else { return Ok(Verdict::Same(state.events.into_iter().collect())) };
         let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
-        if let Some(intended) = explain(&program, &state, &differences) {
+        let mismatch = Mismatch { program: &program, before: &before, theirs: &state, differences: &differences };
+        if let Some(intended) = explain(&mismatch) {
             return Ok(Verdict::Ended(intended));
         }
         let signature = format!("{}: {}", meta::kind(&program.workload), first.summary());

@@ -2,6 +2,8 @@
 
 use serde_json::{json, Value};
 
+use crate::plain::items;
+
 /// Controllers group addresses differently, so this has one item for each address and port.
 pub(super) fn of_endpoints(object: &Value) -> Value {
     let mut all = Vec::new();
@@ -30,10 +32,6 @@ fn with_target_name(address: &Value) -> Value {
     let mut address = address.clone();
     address["targetRef"] = address["targetRef"]["name"].take();
     address
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 fn sorted(mut all: Vec<Value>) -> Value {

@@ -2,7 +2,7 @@
 
 use serde_json::{json, Value};
 
-use super::program::{items, items_mut, CONTAINERS};
+use super::program::{edit_containers, items, items_mut};
 use crate::generate::remove;
 
 pub(super) fn resolve(spec: &mut Value) {
@@ -47,8 +47,4 @@ fn avoid_intended_differences(spec: &mut Value) {
             *resource = json!("requests.cpu");
         }
     }
-}
-
-fn edit_containers(spec: &mut Value, edit: impl Fn(&mut Value)) {
-    CONTAINERS.iter().for_each(|(field, _)| items_mut(spec.get_mut(field)).for_each(&edit));
 }

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub(super) use crate::plain::items;
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Program {
@@ -48,10 +50,6 @@ pub(super) const CONTAINERS: [(&str, &str); 3] = [
     ("ephemeralContainers", "ephemeralContainerStatuses"),
 ];
 
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 pub(super) fn items_mut(list: Option<&mut Value>) -> impl Iterator<Item = &mut Value> {
     list.and_then(Value::as_array_mut).into_iter().flatten()
 }
@@ -60,15 +58,17 @@ impl Program {
     /// Removes the mounts and variables of volumes that the pod does not have.
     pub(super) fn without_dangling_mounts(mut self) -> Self {
         let volumes: Vec<Value> = items(&self.spec["volumes"]).map(|volume| volume["name"].clone()).collect();
-        for (field, _) in CONTAINERS {
-            for container in items_mut(self.spec.get_mut(field)) {
-                for (list, volume) in [("volumeMounts", "/name"), ("env", "/valueFrom/fileKeyRef/volumeName")] {
-                    if let Some(Value::Array(list)) = container.get_mut(list) {
-                        list.retain(|item| item.pointer(volume).is_none_or(|name| volumes.contains(name)));
-                    }
+        edit_containers(&mut self.spec, |container| {
+            for (list, volume) in [("volumeMounts", "/name"), ("env", "/valueFrom/fileKeyRef/volumeName")] {
+                if let Some(Value::Array(list)) = container.get_mut(list) {
+                    list.retain(|item| item.pointer(volume).is_none_or(|name| volumes.contains(name)));
                 }
             }
-        }
+        });
         self
     }
+}
+
+pub(super) fn edit_containers(spec: &mut Value, edit: impl Fn(&mut Value)) {
+    CONTAINERS.iter().for_each(|(field, _)| items_mut(spec.get_mut(field)).for_each(&edit));
 }

@@ -10,6 +10,7 @@ use http::Method;
 use keelstone_client::{
     constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
 };
+use regex::Regex;
 use serde_json::{json, Value};
 use tokio::time::sleep;
 
@@ -44,7 +45,7 @@ pub(super) struct Run<'a> {
     /// The containers whose probes a step has made fail.
     failing: BTreeSet<String>,
     /// Each namespace has other ones.
-    service_ips: Vec<String>,
+    service_ips: Vec<Regex>,
     outcome: Value,
 }
 
@@ -64,7 +65,9 @@ impl<'a> Run<'a> {
             match run.api(resource).create(&object.clone().into()).await {
                 Ok(created) => {
                     let address = created.0["spec"]["clusterIP"].as_str().filter(|address| *address != "None");
-                    run.service_ips.extend(address.map(str::to_owned));
+                    // One address can be the start of another.
+                    run.service_ips
+                        .extend(address.map(|address| pattern_of(&format!(r"{}\b", regex::escape(address)))));
                 }
                 Err(error) if error.is_already_exists() => {}
                 Err(error) => return Err(failure(error)),
@@ -130,10 +133,8 @@ impl<'a> Run<'a> {
     }
 
     fn without_ips(&self, view: &Value) -> Value {
-        // One address can be the start of another.
-        let text = self.service_ips.iter().fold(view.to_string(), |text, address| {
-            pattern_of(&format!(r"{}\b", regex::escape(address))).replace_all(&text, "SERVICE_IP").into_owned()
-        });
+        let mask = |text: String, address: &Regex| address.replace_all(&text, "SERVICE_IP").into_owned();
+        let text = self.service_ips.iter().fold(view.to_string(), mask);
         serde_json::from_str(&text).unwrap_or_default()
     }
 

@@ -2,8 +2,24 @@
 
 use std::sync::Arc;
 
+use serde_json::{json, Value};
+
 use super::*;
-use crate::controllers::{generate, state::Names};
+use crate::{
+    alike::Difference,
+    controllers::{
+        generate,
+        program::{Dependents, Program, Step},
+        state::{Names, State},
+    },
+};
+
+const DELETED: Option<&str> = Some("2020-01-01T00:00:00Z");
+
+/// The last step has changed nothing in Kubernetes.
+fn explain(program: &Program, theirs: &State, differences: &[Difference]) -> Option<&'static str> {
+    super::explain(&Mismatch { program, before: theirs, theirs, differences })
+}
 
 /// Explains values that only we have at `places`, or lack if a place starts with `-`, after a workload was created
 /// again.
@@ -42,35 +58,47 @@ fn neither_an_ordinary_scale_down_nor_an_ordinary_rollout_is_excused() {
 
 #[test]
 fn a_failed_index_is_excused_only_if_kubernetes_cannot_count_a_success() {
-    let explained = |phase: &str, finalizers: &[&str], field: &str| {
+    let explained = |phase: &str, finalizers: &[&str], places: &[&str]| {
         let pod = json!({"metadata": {"finalizers": finalizers}, "status": {"phase": phase}});
-        explained("Pod", Some(&pod), &[&format!("-/Job w/0/status/{field}")])
+        explained("Pod", Some(&pod), places)
     };
     let tracked = &["batch.kubernetes.io/job-tracking"];
-    assert_eq!(explained("Succeeded", tracked, "failedIndexes"), Some(REDEEMED));
-    assert_eq!(explained("Succeeded", tracked, "failed"), None);
+    let [indexes, count, labels] =
+        ["-/Job w/0/status/failedIndexes", "/Job w/0/status/succeeded", "/Job w/0/metadata/labels"];
+    assert_eq!(explained("Succeeded", tracked, &[indexes, count]), Some(REDEEMED));
     assert_eq!(
-        [explained("Failed", tracked, "failedIndexes"), explained("Succeeded", &[], "failedIndexes")],
+        [explained("Succeeded", tracked, &[count]), explained("Succeeded", tracked, &[indexes, labels])],
         [None; 2]
     );
+    assert_eq!([explained("Failed", tracked, &[indexes]), explained("Succeeded", &[], &[indexes])], [None; 2]);
 }
 
 #[test]
-fn a_budget_may_fail_only_for_a_pod_whose_replica_set_is_gone() {
-    let is_lost = |uid: &str| {
-        let pod = json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "uid": uid, "controller": true}]}});
-        state(&[("ReplicaSet", json!({"metadata": {"uid": "kept"}})), ("Pod", pod)]).has_pod_of_lost_set()
+fn a_budget_may_fail_only_for_a_terminating_pod_whose_replica_set_is_gone() {
+    let is_lost = |(uid, deleted): (&str, Option<&str>)| {
+        let owners = json!([{"kind": "ReplicaSet", "uid": uid, "controller": true}]);
+        let pod = json!({"metadata": {"deletionTimestamp": deleted, "ownerReferences": owners}});
+        state(&[("ReplicaSet", json!({"metadata": {"uid": "kept"}})), ("Pod", pod)]).has_terminating_pod_of_lost_set()
     };
-    assert!(is_lost("gone") && !is_lost("kept"));
+    assert_eq!([("gone", DELETED), ("kept", DELETED), ("gone", None)].map(is_lost), [true, false, false]);
 }
 
 #[test]
-fn a_tainted_pod_must_be_a_disruption_target_for_some_reason() {
-    let is_excused = |ours: Option<&str>| {
+fn only_a_pod_that_was_already_terminating_may_keep_its_reason_at_a_taint() {
+    let pod = |deleted| {
+        let status = json!({"conditions": [{"type": "DisruptionTarget"}]});
+        state(&[("Pod", json!({"metadata": {"deletionTimestamp": deleted}, "status": status}))])
+    };
+    let explained = |(deleted, ours): (Option<&str>, &str)| {
         let (at, theirs) = ("/Pod w-*/0/status/conditions/DisruptionTarget".into(), "True, DeletionByTaintManager");
-        is_replaced_disruption(&Difference { at, ours: ours.map(Into::into), theirs: Some(theirs.into()) })
+        let differences = &[Difference { at, ours: Some(ours.into()), theirs: Some(theirs.into()) }];
+        let program = &generate::program(1);
+        super::explain(&Mismatch { program, before: &pod(deleted), theirs: &pod(DELETED), differences })
     };
-    assert_eq!([Some("True"), Some("False"), None].map(is_excused), [true, false, false]);
+    assert_eq!(
+        [(DELETED, "True"), (DELETED, "False"), (None, "True")].map(explained),
+        [Some(FIRST_REASON), None, None]
+    );
 }
 
 #[test]
@@ -164,7 +192,8 @@ fn the_first_refused_pod_must_get_its_claim() {
 fn only_kubernetes_may_have_another_slice_and_only_an_empty_one() {
     let (full, empty) = (json!({"spec": {"endpoints": [{}]}}), json!({}));
     let is_spare = |ours, theirs| {
-        is_spare_slice(&Difference { at: "/EndpointSlice w-*".into(), ours: Some(ours), theirs: Some(theirs) })
+        let difference = Difference { at: "/EndpointSlice w-*".into(), ours: Some(ours), theirs: Some(theirs) };
+        explain(&generate::program(1), &state(&[]), &[difference]) == Some(PLACEHOLDER)
     };
     assert!(is_spare(json!([full]), json!([full, empty])));
     assert!(!is_spare(json!([full]), json!([full, full])) && !is_spare(json!([full, empty]), json!([full])));
