@@ -16,11 +16,9 @@ pub(crate) const CONDITION: &str = "DisruptionTarget";
 /// If the API fails: some of it may be done.
 pub async fn evict(client: &Client, pod: &Pod, reason: &str, message: &str) -> ClientResult<()> {
     let api = client.namespaced::<Pod>(pod.namespace());
-    let earlier = pods::condition(pod, CONDITION).filter(|_| is_marked(pod));
-    if earlier.is_none_or(|condition| condition.reason.as_deref() != Some(reason)) {
-        let since = earlier.and_then(|condition| condition.last_transition_time.as_ref());
+    if mark_of(pod).is_none_or(|condition| condition.reason.as_deref() != Some(reason)) {
         let mut marked = pod.clone();
-        mark(&mut marked, reason, message, since.map_or_else(|| clock::now(client.env()), |time| time.0));
+        mark(&mut marked, reason, message, clock::now(client.env()));
         match patch_conditions(client, &marked).await {
             Err(error) if error.is_not_found() => return Ok(()),
             marked => marked?,
@@ -33,7 +31,11 @@ pub async fn evict(client: &Client, pod: &Pod, reason: &str, message: &str) -> C
 }
 
 pub(crate) fn is_marked(pod: &Pod) -> bool {
-    pods::condition(pod, CONDITION).is_some_and(|condition| condition.status == "True")
+    mark_of(pod).is_some()
+}
+
+fn mark_of(pod: &Pod) -> Option<&PodCondition> {
+    pods::condition(pod, CONDITION).filter(|condition| condition.status == "True")
 }
 
 /// Writes a pod's conditions and phase, unless the pod has changed. A cached pod lacks other parts of its status.
@@ -46,8 +48,9 @@ pub(crate) async fn patch_conditions(client: &Client, pod: &Pod) -> ClientResult
     client.namespaced::<Pod>(pod.namespace()).patch_status(pod.name(), &patch, &PatchOptions::default()).await.map(drop)
 }
 
-/// Says why the pod has to go.
+/// Says why the pod has to go. Another reason is no transition.
 pub fn mark(pod: &mut Pod, reason: &str, message: &str, now: Timestamp) {
+    let since = mark_of(pod).and_then(|condition| condition.last_transition_time.clone());
     let conditions = pod.status.get_or_insert_default().conditions.get_or_insert_default();
     conditions.retain(|condition| condition.type_ != CONDITION);
     conditions.push(PodCondition {
@@ -55,7 +58,7 @@ pub fn mark(pod: &mut Pod, reason: &str, message: &str, now: Timestamp) {
         status: "True".to_owned(),
         reason: Some(reason.to_owned()),
         message: Some(message.to_owned()),
-        last_transition_time: Some(Time(now)),
+        last_transition_time: since.or(Some(Time(now))),
         ..PodCondition::default()
     });
 }
