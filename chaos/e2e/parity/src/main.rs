@@ -45,9 +45,7 @@ const THEIR_CONTROLLER_FLAGS: [&str; 5] = [
 const API_PROGRAMS_PER_START_MAX: usize = 1_000;
 const CONTROLLER_PROGRAMS_PER_START_MAX: usize = 250;
 /// Programs mostly wait.
-const JOBS: u8 = 16;
-/// These programs mostly wait for their controllers to come to rest.
-const CONTROLLER_JOBS: u8 = 32;
+const JOBS: u8 = 32;
 /// The pods of this many programs fit on a node with two CPUs.
 const NODE_JOBS: u8 = 6;
 
@@ -73,7 +71,7 @@ struct Arguments {
     /// The number of differences to shrink; the others are written as they were found
     #[arg(long, default_value_t = 10)]
     shrink: usize,
-    /// The number of programs that run concurrently [default: 16, 32 for `controllers`, or 6 for `node`]
+    /// The number of programs that run concurrently [default: 32, or 6 for `node`]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     /// Run only the programs of these kinds, or for `requests` of these topics. The custom kinds are `Thing` and `ChangingThing`
@@ -163,7 +161,7 @@ async fn compare_apis(arguments: &Arguments) -> Outcome<()> {
 }
 
 async fn compare_controllers(arguments: &Arguments) -> Outcome<()> {
-    let (mut search, env) = (arguments.search(CONTROLLER_JOBS), Env::os());
+    let (mut search, env) = (arguments.search(JOBS), Env::os());
     let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
     for seeds in arguments.batches(CONTROLLER_PROGRAMS_PER_START_MAX) {
         let (mut ours, mut theirs) = start_servers(arguments).await?;
