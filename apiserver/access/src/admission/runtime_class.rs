@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keelstone_machinery::{amounts, status::ApiResult};
+use keelstone_machinery::{amounts, status::ApiResult, validation::path_segment_name};
 use serde_json::Value;
 
 use super::{Operation, Request};
@@ -31,8 +31,9 @@ pub(super) async fn check(request: &Request, pod: &Value, lister: &Arc<dyn Liste
 
 async fn find(request: &Request, pod: &Value, lister: &Arc<dyn Lister>) -> ApiResult<Option<Listed>> {
     const GROUP: &str = "node.k8s.io";
-    // Validation refuses an empty name.
-    let Some(name) = pod["spec"]["runtimeClassName"].as_str().filter(|name| !name.is_empty()) else { return Ok(None) };
+    // Validation refuses a name that no object can have, and says why.
+    let is_possible = |name: &&str| !name.is_empty() && path_segment_name(name).is_empty();
+    let Some(name) = pod["spec"]["runtimeClassName"].as_str().filter(is_possible) else { return Ok(None) };
     let class = match lister.get(GROUP, "runtimeclasses", "", name) {
         Some(class) => Some(class),
         None => lister.get_fresh(GROUP, "runtimeclasses", "", name).await?,
@@ -135,6 +136,13 @@ mod tests {
         assert_eq!(spec["nodeSelector"], json!({"zone": "a", "kvm": "yes"}));
         assert_eq!(spec["tolerations"][0]["key"], "kvm");
         assert_eq!(admitted(json!({})).await.unwrap(), json!({}));
+    }
+
+    #[tokio::test]
+    async fn an_impossible_name_is_left_to_validation() {
+        for spec in ["", "..", "a/b", "a%b"].map(|name| json!({"runtimeClassName": name})) {
+            assert_eq!(admitted(spec.clone()).await.unwrap(), spec);
+        }
     }
 
     #[tokio::test]
