@@ -153,11 +153,15 @@ impl Merger {
                 Ok(())
             }
             _ => {
-                match clean(value) {
+                let (mut value, order) = (value.clone(), patch.get(&format!("{ELEMENT_ORDER}{key}")));
+                // As in Kubernetes, an ordered list keeps its nulls, which then stand for zero values.
+                if order.is_none() {
+                    drop_nulls(&mut value);
+                }
+                match without_directives(value) {
                     Some(value) => original.insert(key.to_owned(), value),
                     None => original.remove(key),
                 };
-                let order = patch.get(&format!("{ELEMENT_ORDER}{key}"));
                 order.map_or(Ok(()), |order| self.reorder_only(original, key, order, schema))
             }
         }
@@ -180,8 +184,8 @@ impl Merger {
         Ok(())
     }
 
-    /// Deletes items first. Then the patch's other items change the items that exist already, and new items come last
-    /// until the list is ordered. Returns the positions of the items that were there and stay.
+    /// Deletes items first. Then the patch's other items change the items that exist already, and new items come last,
+    /// with their nulls, until the list is ordered. Returns the positions of the items that were there and stay.
     fn list(
         &self,
         list: &mut Vec<Value>,
@@ -229,7 +233,6 @@ impl Merger {
                 _ => {
                     there.insert(key, list.len());
                     list.push(Value::Object(item.clone()));
-                    list.last_mut().into_iter().for_each(drop_nulls);
                 }
             }
         }
@@ -274,16 +277,15 @@ fn retain_keys(original: &mut Map<String, Value>, patch: &Map<String, Value>, ke
     Ok(())
 }
 
-/// The content that a patch's value makes where no value was before: no nulls, and no map that has a `$patch`.
-fn clean(value: &Value) -> Option<Value> {
+/// The content that a patch's value makes where no value was before: no map that has a `$patch`.
+fn without_directives(value: Value) -> Option<Value> {
     match value {
         Value::Object(map) if map.contains_key(DIRECTIVE) => None,
         Value::Object(map) => {
-            let entries = map.iter().filter(|(_, value)| !value.is_null());
-            Some(Value::Object(entries.filter_map(|(key, value)| Some((key.clone(), clean(value)?))).collect()))
+            Some(map.into_iter().filter_map(|(key, value)| Some((key, without_directives(value)?))).collect())
         }
-        Value::Array(items) => Some(items.iter().filter_map(clean).collect()),
-        other => Some(other.clone()),
+        Value::Array(items) => Some(items.into_iter().filter_map(without_directives).collect()),
+        other => Some(other),
     }
 }
 
@@ -370,7 +372,7 @@ mod tests {
         assert_eq!(
             patched(
                 containers(),
-                json!({"containers": [{"name": "b", "image": "3", "ports": [{"containerPort": 81, "name": null}]}, {"name": "c"}]})
+                json!({"containers": [{"name": "b", "image": "3", "ports": [{"containerPort": 81}]}, {"name": "c"}]})
             ),
             Ok(json!({"containers": [{"name": "a", "image": "1"},
                 {"name": "b", "image": "3", "ports": [{"containerPort": 81}, {"containerPort": 80}]}, {"name": "c"}]}))
@@ -477,7 +479,9 @@ mod tests {
                     _ => json!({"name": name, "image": null, "ports": [{"containerPort": number}]}),
                 }).collect();
             let patch = json!({ "containers": items });
-            let once = patched(containers(), patch.clone()).unwrap();
+            let mut once = patched(containers(), patch.clone()).unwrap();
+            // An object is stored without the nulls of its new items.
+            drop_nulls(&mut once);
             prop_assert_eq!(patched(once.clone(), patch).unwrap(), once);
         }
     }
