@@ -235,7 +235,9 @@ impl Mismatch<'_> {
             "1" => text(&self.ours["message"]).contains("has been modified"),
             _ => text(&self.ours["message"]).contains("must be specified for an update"),
         };
-        self.codes == (409, 409) && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators()
+        // A missing version gets a 422.
+        let is_refused = self.codes == (409, 409) || is_outdated;
+        is_refused && self.differences.iter().all(is_of_admission) || is_outdated && self.has_mutators()
     }
 
     pub(super) fn scales_below_zero(&self) -> bool {

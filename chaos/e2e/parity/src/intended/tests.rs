@@ -358,3 +358,27 @@ fn a_malformed_status_may_be_refused_only_if_kubernetes_discards_it() {
     let is_excused = |status| is_intended("apply status", &Value::Null, &ours, &json!({"kind": "K", "status": status}));
     assert!(is_excused(json!({})) && !is_excused(json!({"phase": "Bound"})));
 }
+
+#[test]
+fn only_a_refusal_for_the_version_may_lack_the_warning_of_admission() {
+    let is_intended = |(message, warning): (&str, &str)| {
+        let refusal = &invalid("metadata.resourceVersion", message);
+        let lacking =
+            alike::Difference { at: "/headers".into(), ours: Some(json!([])), theirs: Some(json!([warning])) };
+        let mismatch = Mismatch {
+            step: &step("JSON patch", &json!([])),
+            setup: &[],
+            earlier: &[],
+            codes: (422, 422),
+            ours: refusal,
+            theirs: refusal,
+            before: &Value::Null,
+            definition: &Value::Null,
+            differences: &[lacking],
+        };
+        explain(&mismatch).is_some()
+    };
+    let (missing, late) = ("must be specified for an update", "duplicate entries after mutating admission");
+    let cases = [(missing, late), (missing, "unknown field"), ("must be an unsigned integer", late)];
+    assert_eq!(cases.map(is_intended), [true, false, false]);
+}
