@@ -30,6 +30,9 @@ static BUDGET: LazyLock<Regex> =
 static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(r"^/PersistentVolumeClaim .*/metadata/owners|^/events/StatefulSet Normal SuccessfulUpdate$")
 });
+/// The places that change when a StatefulSet creates, updates or deletes a pod.
+static SET_PROGRESS: LazyLock<Regex> =
+    LazyLock::new(|| pattern_of(r"^/(StatefulSet|PodDisruptionBudget) .*/status/|^/events/StatefulSet Normal "));
 /// The places that change when a DaemonSet replaces a pod.
 static REPLACEMENT: LazyLock<Regex> =
     LazyLock::new(|| pattern_of(r"^/Pod |^/(DaemonSet|PodDisruptionBudget) .*/status/|^/events/DaemonSet "));
@@ -115,6 +118,19 @@ impl Mismatch<'_> {
             let claim = one.at.strip_prefix("/PersistentVolumeClaim ").filter(|_| one.ours.is_none());
             claim.is_some_and(|name| self.theirs.is_claim_of_later_pod(name))
         })
+    }
+
+    pub(super) fn passes_blocked_pod(&self) -> bool {
+        let Some(blocked) = self.theirs.first_blocked_pod() else { return false };
+        let is_passed = |one: &Difference| {
+            let place = one.at.strip_prefix("/Pod ").or(one.at.strip_prefix("/PersistentVolumeClaim "));
+            match place.and_then(|place| ordinal_of(place.split('/').next()?)) {
+                Some(ordinal) if ordinal == blocked => one.at.ends_with("~1pod-name"),
+                Some(ordinal) => ordinal > blocked && self.theirs.has_parallel_set(),
+                None => false,
+            }
+        };
+        self.any(is_passed) && self.all(|one| is_passed(one) || SET_PROGRESS.is_match(&one.at))
     }
 
     pub(super) fn replaces_mistaken_pod(&self) -> bool {

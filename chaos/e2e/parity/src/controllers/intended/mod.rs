@@ -16,6 +16,7 @@ const OWNERLESS: &str = "A PodDisruptionBudget may report earlier that the Repli
 const FIRST_REASON: &str = "A terminating pod keeps its condition `DisruptionTarget` when its node gets a taint.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
+const INDEPENDENT: &str = "A StatefulSet goes on while one of its pods waits for an orphan or a terminating claim.";
 const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
 const REDEEMED: &str = "A pod that succeeds for a failed index completes that index.";
 const CLAIMS: &str = "A StatefulSet adopts claims before their pods are available.";
@@ -35,7 +36,7 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 22] = [
+pub const INTENDED: [&str; 23] = [
     HASHES,
     MESSAGES,
     TAINTS,
@@ -44,6 +45,7 @@ pub const INTENDED: [&str; 22] = [
     FIRST_REASON,
     REVISIONS,
     ORPHANS,
+    INDEPENDENT,
     SUSPENDED,
     REDEEMED,
     CLAIMS,
@@ -72,6 +74,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.adopts_claims_earlier() || m.owns_claim_behind_missing_pod(), CLAIMS),
     (|m| m.keeps_condemned_claim(), REGROWN),
     (|m| m.lacks_claims_of_later_pods(), BATCHES),
+    (|m| m.passes_blocked_pod(), INDEPENDENT),
     (|m| m.replaces_mistaken_pod(), ADOPTED),
     (|m| m.keeps_history(), PAUSED),
     (|m| m.reports_rollout(), RESUMED),

@@ -189,6 +189,32 @@ fn the_first_refused_pod_must_get_its_claim() {
 }
 
 #[test]
+fn a_pod_is_blocked_by_an_orphan_or_before_its_start_by_a_terminating_claim() {
+    let blocked = |(is_owned, phase, deleted): (bool, &str, Option<&str>)| {
+        let metadata = json!({"name": "w-1", "ownerReferences": [{"controller": is_owned}]});
+        let pod = ("Pod", json!({"metadata": metadata, "status": {"phase": phase}}));
+        let claim = ("PersistentVolumeClaim", json!({"metadata": {"name": "data-w-1", "deletionTimestamp": deleted}}));
+        state(&[("StatefulSet", json!({"spec": {"replicas": 3}})), pod, claim]).first_blocked_pod()
+    };
+    assert_eq!([(false, "Running", None), (true, "Pending", DELETED)].map(blocked), [Some(1); 2]);
+    assert_eq!([(true, "Pending", None), (true, "Running", DELETED)].map(blocked), [None; 2]);
+}
+
+#[test]
+fn only_a_parallel_set_may_pass_a_blocked_pod() {
+    let explained = |(policy, at): (&str, &str)| {
+        let set = json!({"spec": {"podManagementPolicy": policy, "replicas": 3}});
+        let theirs = state(&[("StatefulSet", set), ("Pod", json!({"metadata": {"name": "w-1"}}))]);
+        explained_after(Step::Start, &theirs, at)
+    };
+    let label = "/Pod w-1/0/metadata/labels/statefulset.kubernetes.io~1pod-name";
+    assert_eq!([("Parallel", "/Pod w-2"), ("OrderedReady", label)].map(explained), [Some(INDEPENDENT); 2]);
+    let others = ["/Pod w-0", "/Pod w-1", "/StatefulSet w/0/status/replicas"].map(|at| ("Parallel", at));
+    assert_eq!(others.map(explained), [None; 3]);
+    assert_eq!(explained(("OrderedReady", "/Pod w-2")), None);
+}
+
+#[test]
 fn only_kubernetes_may_have_another_slice_and_only_an_empty_one() {
     let (full, empty) = (json!({"spec": {"endpoints": [{}]}}), json!({}));
     let is_spare = |ours, theirs| {

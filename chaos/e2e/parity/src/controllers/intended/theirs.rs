@@ -93,8 +93,25 @@ impl State {
             self.needs_pod(ordinal) && self.objects("Pod").all(|pod| ordinal_of(meta::name(pod)) != Some(ordinal))
         };
         self.events.contains("StatefulSet Warning FailedCreate")
-            && self.objects("StatefulSet").any(|set| set["spec"]["podManagementPolicy"] == "Parallel")
+            && self.has_parallel_set()
             && ordinal_of(name).is_some_and(|ordinal| is_missing(ordinal) && (0..ordinal).any(is_missing))
+    }
+
+    /// The lowest needed ordinal for which Kubernetes gets an error: an orphan has the pod's name, or the pod has not
+    /// started and its claim is terminating.
+    pub(super) fn first_blocked_pod(&self) -> Option<i64> {
+        let ordinal = |object: &Value| ordinal_of(meta::name(object));
+        let has_started = |claim| {
+            self.objects("Pod").any(|pod| ordinal(pod) == ordinal(claim) && pod["status"]["phase"] != "Pending")
+        };
+        let orphans = self.objects("Pod").filter(|pod| meta::controller_of(pod).is_none());
+        let claims = self.objects("PersistentVolumeClaim");
+        let terminating = claims.filter(|claim| meta::deletion_timestamp(claim).is_some() && !has_started(claim));
+        orphans.chain(terminating).filter_map(ordinal).filter(|ordinal| self.needs_pod(*ordinal)).min()
+    }
+
+    pub(super) fn has_parallel_set(&self) -> bool {
+        self.objects("StatefulSet").any(|set| set["spec"]["podManagementPolicy"] == "Parallel")
     }
 
     pub(super) fn needs_pod(&self, ordinal: i64) -> bool {
