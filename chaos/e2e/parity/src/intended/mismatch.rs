@@ -151,6 +151,14 @@ impl Mismatch<'_> {
             && self.earlier.iter().any(|step| has(step, "orphan") || has(step, "foreground"))
     }
 
+    /// Kubernetes adds this default when it reads the stored Node.
+    pub(super) fn defaults_deleted_node(&self) -> bool {
+        meta::deletion_timestamp(self.theirs).is_some()
+            && meta::finalizers(self.theirs).is_empty()
+            && self.theirs["status"]["allocatable"].is_null()
+            && self.is_only_in(&["/body/status/allocatable"])
+    }
+
     pub(super) fn echoes_version_in_dry_run(&self) -> bool {
         self.codes == (201, 201)
             && self.step.line.contains("dryRun")

@@ -55,6 +55,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.shuffles_finalizers() && m.is_only_in(&["/body/metadata/finalizers"]), FINALIZERS),
     (|m| m.releases_in_dry_run(),
         "A dry run of a deletion that removes the last finalizer gets the same response as the real one."),
+    (|m| m.defaults_deleted_node(),
+        "An empty `status.allocatable` gets its default also in the response to an update that deletes the Node."),
     (|m| m.echoes_version_in_dry_run(),
         "A dry run does not return the `selfLink` that was sent, nor a `resourceVersion` for a new object."),
     (|m| m.deletes_definitions(), "Deleting a collection of CRDs works like deleting each of them."),

@@ -382,3 +382,15 @@ fn only_a_refusal_for_the_version_may_lack_the_warning_of_admission() {
     let cases = [(missing, late), (missing, "unknown field"), ("must be an unsigned integer", late)];
     assert_eq!(cases.map(is_intended), [true, false, false]);
 }
+
+#[test]
+fn only_a_node_that_is_gone_may_lack_its_allocatable_amounts() {
+    let is_intended = |metadata: Value| {
+        let theirs = json!({"kind": "Node", "metadata": metadata, "status": {"capacity": {"cpu": "1"}}});
+        let mut ours = theirs.clone();
+        ours["status"]["allocatable"] = json!({"cpu": "1"});
+        is_intended("update status", &json!({}), &ours, &theirs)
+    };
+    let deleted = |finalizers: &[&str]| json!({"deletionTimestamp": "2020-01-01T00:00:00Z", "finalizers": finalizers});
+    assert_eq!([deleted(&[]), deleted(&["a/b"]), json!({"name": "a"})].map(is_intended), [true, false, false]);
+}
