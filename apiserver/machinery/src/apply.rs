@@ -172,9 +172,8 @@ impl<'a> Writer<'a> {
     fn check_conflicts(&self, entries: &[Entry], changes: &Changes, live: &Value) -> ApiResult<()> {
         let taken = |entry: &Entry| entry.fields.intersection(&changes.of(entry).written);
         let mut conflicts: Vec<(usize, FieldSet)> = entries.iter().map(taken).enumerate().collect();
-        // Kubernetes does not compare an object with duplicate list items with its annotation.
-        if self.manager == last_applied::MANAGER && keys::check(self.schema, live).is_ok() {
-            let allowed = last_applied::unchanged(typed::root(self.schema), live);
+        if self.manager == last_applied::MANAGER {
+            let allowed = last_applied::unchanged(self.schema, live);
             conflicts.iter_mut().for_each(|(_, fields)| fields.subtract(&allowed));
         }
         conflicts.retain(|(_, fields)| !fields.is_empty());

@@ -4,18 +4,24 @@ use serde_json::Value;
 
 use super::compare::compare;
 use super::fields::FieldSet;
-use super::typed::Node;
-use crate::{codec, constants::ANNOTATIONS_BYTES_MAX, meta};
+use super::{keys, typed};
+use crate::{codec, constants::ANNOTATIONS_BYTES_MAX, meta, schema::Schema};
 
 /// The manager of `kubectl apply --server-side`.
 pub const MANAGER: &str = "kubectl";
 const ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The fields that are still as the last client-side apply set them. The manager takes these without a conflict.
-pub fn unchanged(node: Node, live: &Value) -> FieldSet {
+/// As in Kubernetes, there are none if the annotation does not fit the schema, or the object has duplicate list items.
+pub fn unchanged(schema: &Schema, live: &Value) -> FieldSet {
+    let fits = |last: &Value| {
+        schema.read_configuration(&mut last.clone()).is_ok()
+            && [last, live].iter().all(|one| keys::check(schema, one).is_ok())
+    };
     let applied = meta::annotation(live, ANNOTATION).and_then(|text| codec::decode_json(text.as_bytes()).ok());
     let applied = applied.map(|decoded| decoded.object).filter(|last| last["apiVersion"] == live["apiVersion"]);
-    let Some(applied) = applied else { return FieldSet::default() };
+    let Some(applied) = applied.filter(fits) else { return FieldSet::default() };
+    let node = typed::root(schema);
     let (mut fields, since) = (node.paths(&applied), compare(node, &applied, live));
     fields.subtract(&since.written);
     fields.subtract(&since.removed);
