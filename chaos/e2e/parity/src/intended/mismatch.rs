@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{constants::UPDATE_MANAGERS_MAX, meta};
+use keelstone_machinery::{codec, constants::UPDATE_MANAGERS_MAX, meta};
 use serde_json::{json, Value};
 
 use super::ADDED_HOSTS;
@@ -166,26 +166,32 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/metadata/resourceVersion"])
     }
 
-    pub(super) fn owns_empty_lifecycle(&self) -> bool {
+    /// In Kubernetes the field has an owner and changes the spec, and a changed template gets its warnings again.
+    pub(super) fn keeps_empty_lifecycle(&self) -> bool {
         // A manager may own nothing else of the container.
-        let is_of_it =
-            |one: &Difference| one.at.ends_with("/f:lifecycle") || one.theirs == Some(json!({"f:lifecycle": {}}));
-        self.differences.iter().all(|one| one.ours.is_none() && is_of_it(one))
-    }
-
-    pub(super) fn counts_empty_lifecycle(&self) -> bool {
+        let is_owned = |one: &Difference| {
+            one.ours.is_none() && (one.at.ends_with("/f:lifecycle") || one.theirs == Some(json!({"f:lifecycle": {}})))
+        };
         let of_template = "/body/metadata/annotations/deprecated.daemonset.template.generation";
         // The annotation holds its number as text.
         let number = |side: &Option<Value>| side.as_ref()?.to_string().trim_matches('"').parse::<i64>().ok();
-        self.has_sent(r#""lifecycle":{}"#)
-            && self.is_only_in(&[GENERATION, of_template])
-            && self.differences.iter().all(|one| number(&one.ours).is_some_and(|n| number(&one.theirs) == Some(n + 1)))
+        let is_counted = |one: &Difference| {
+            self.has_sent(r#""lifecycle":{}"#)
+                && [GENERATION, of_template].contains(&one.at.as_str())
+                && number(&one.ours).is_some_and(|n| number(&one.theirs) == Some(n + 1))
+        };
+        let is_warning = |one: &Difference| one.at == "/headers" && self.differences.iter().any(is_counted);
+        self.differences.iter().all(|one| is_owned(one) || is_counted(one) || is_warning(one))
     }
 
     pub(super) fn refuses_empty_lifecycle(&self) -> bool {
         let is_empty = |cause: &Value| {
             let at = pointer_to(text(&cause["field"]));
-            at.ends_with("/lifecycle") && self.step.body.pointer(&at).is_some_and(|sent| value("", sent).is_none())
+            let Some(sent) = self.step.body.pointer(&at) else { return false };
+            let changes_immutable = text(&cause["message"]).ends_with("field is immutable")
+                && sent.to_string().contains(r#""lifecycle":{}"#);
+            at.ends_with("/lifecycle") && value("", sent).is_none()
+                || changes_immutable && self.ours.pointer(&at) == self.before.pointer(&at)
         };
         self.codes.0 < 300 && all_causes(self.theirs, is_empty)
     }
@@ -472,12 +478,14 @@ fn has_port_twice(answer: &Value) -> bool {
 }
 
 /// True if only in `theirs` an update takes an atomic field that has not changed, or takes it from another manager. Go
-/// tells an empty map from none there.
+/// tells an empty map from none there, and `2.0` from `2` in raw data.
 fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
     fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
         let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
             let can_be_nil = now.is_array() || now.is_object() || now.is_null() || now == "";
-            return our_fields.is_null() && can_be_nil && value("", now) == value("", before);
+            let [mut now, mut before] = [now, before].map(|one| value("", one).unwrap_or_default());
+            [&mut now, &mut before].into_iter().for_each(codec::whole_floats_to_integers);
+            return our_fields.is_null() && can_be_nil && now == before;
         };
         fields.iter().any(|(key, below)| {
             let both = key.strip_prefix("f:").and_then(|name| now.get(name).zip(before.get(name)));

@@ -66,7 +66,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The versions of a CRD may have equal schemas but different `selectableFields`, or the reverse."),
     (|m| m.has_empty_keyword(),
         "The root of a schema may have empty keywords, such as `definitions: {}`, also with the subresource `status`."),
-    (|m| m.owns_empty_lifecycle() || m.counts_empty_lifecycle() || m.refuses_empty_lifecycle(), LIFECYCLE),
+    (|m| m.keeps_empty_lifecycle() || m.refuses_empty_lifecycle(), LIFECYCLE),
     (|m| m.repeats_raw_field(), "If a key occurs twice, the raw fields in its two values are merged."),
     (|m| m.repeats_schema(),
         "If a key occurs twice in a CRD, the schemas in its two values are merged, and it is always reported."),
@@ -111,7 +111,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.loses_metrics() || m.has_lost_current_metrics(),
         "A write to an autoscaler in `autoscaling/v1` keeps the metrics of a spec or status that it does not change."),
     (|m| m.takes_unchanged_field(),
-        "An update that only writes an empty value differently, also within an atomic field, does not take over that field."),
+        "An update that only writes an empty value or a whole number differently, also within an atomic field, does not \
+         take over that field."),
     (|m| m.gives_headless_a_selector(),
         "A headless Service can get a selector without also getting a new `ipFamilyPolicy`."),
     (|m| m.gives_external_name_an_address(), "An update cannot give a Service both the type `ExternalName` and another `clusterIP`."),

@@ -325,6 +325,17 @@ fn only_an_empty_lifecycle_may_be_refused_by_kubernetes_alone() {
 }
 
 #[test]
+fn an_empty_lifecycle_does_not_excuse_another_change_of_an_immutable_template() {
+    let job = |container| json!({"kind": "Job", "spec": {"template": {"spec": {"containers": [container]}}}});
+    let is_excused = |image: &str| {
+        let patch = step("merge patch", &job(json!({"image": image, "lifecycle": {}})));
+        let (before, ours) = (job(json!({"image": "a"})), job(json!({"image": image})));
+        is_intended_from(&before, &[], &patch, &ours, &invalid("spec.template", "field is immutable"))
+    };
+    assert_eq!(["a", "b"].map(is_excused), [true, false]);
+}
+
+#[test]
 fn a_scale_may_pass_a_stored_item_without_a_key_but_not_its_own_fault() {
     let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": {"replicas": 4}});
     let is_excused = |fields: &[&str]| {
@@ -393,4 +404,17 @@ fn only_a_node_that_is_gone_may_lack_its_allocatable_amounts() {
     };
     let deleted = |finalizers: &[&str]| json!({"deletionTimestamp": "2020-01-01T00:00:00Z", "finalizers": finalizers});
     assert_eq!([deleted(&[]), deleted(&["a/b"]), json!({"name": "a"})].map(is_intended), [true, false, false]);
+}
+
+#[test]
+fn only_the_same_number_may_keep_its_owner() {
+    let object = |number: Value, manager: &str| {
+        let entry = json!({"manager": manager, "operation": "Update", "fieldsV1": {"f:spec": {"f:config": {}}}});
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"managedFields": [entry]}, "spec": {"config": [number]}})
+    };
+    let is_intended = |sent: f64| {
+        let [ours, theirs] = ["one", "two"].map(|manager| object(sent.into(), manager));
+        is_intended_from(&object(2.into(), "one"), &[], &step("merge patch", &json!({})), &ours, &theirs)
+    };
+    assert_eq!([2.0, 3.0].map(is_intended), [true, false]);
 }
