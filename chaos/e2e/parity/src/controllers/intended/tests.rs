@@ -85,7 +85,7 @@ fn a_budget_may_fail_only_for_a_terminating_pod_whose_replica_set_is_gone() {
 
 #[test]
 fn only_a_pod_that_was_already_terminating_may_keep_its_reason_at_a_taint() {
-    let pod = |deleted| {
+    let pod = |deleted: Option<&str>| {
         let status = json!({"conditions": [{"type": "DisruptionTarget"}]});
         state(&[("Pod", json!({"metadata": {"deletionTimestamp": deleted}, "status": status}))])
     };
