@@ -4,14 +4,12 @@ use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
-use super::{
-    service_families::{carry_over, settle_families},
-    service_validation,
-};
+use super::{service_families::settle_families, service_validation};
 use crate::check;
 use crate::columns::{self, column, wide, NONE, UNKNOWN};
 use crate::json::{
-    at, child, default_if_absent, default_if_zero, get_mut, has, int, is_empty, items, items_mut, remove, set, text,
+    at, child, copy, default_if_absent, default_if_zero, get_mut, has, int, is_empty, items, items_mut, remove, set,
+    text,
 };
 use crate::strategy;
 use crate::warnings;
@@ -135,8 +133,16 @@ pub fn has_health_port(spec: &Value) -> bool {
 fn keep_allocated(spec: &mut Value, old: &Value) {
     let old_spec = at(old, "spec");
     if text(spec, "type") != "ExternalName" && text(old_spec, "type") != "ExternalName" {
-        // Changes nothing after an allocator, which has settled the families for the real cluster.
-        carry_over(spec, old_spec, false);
+        if is_empty(spec, "clusterIP") && is_empty(spec, "clusterIPs") {
+            copy(spec, old_spec, "clusterIP");
+            copy(spec, old_spec, "clusterIPs");
+        }
+        if is_empty(spec, "ipFamilies") {
+            copy(spec, old_spec, "ipFamilies");
+        }
+        if !has(spec, "ipFamilyPolicy") {
+            copy(spec, old_spec, "ipFamilyPolicy");
+        }
     }
     keep_node_ports(spec, old_spec);
 }

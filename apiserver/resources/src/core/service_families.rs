@@ -65,7 +65,7 @@ fn may_have_foreign_family(spec: &Value) -> bool {
 }
 
 /// An update keeps the fields that it leaves out. A client that knows only `clusterIP` changes the list with it.
-pub(super) fn carry_over(spec: &mut Value, old: &Value, has_ipv6: bool) {
+fn carry_over(spec: &mut Value, old: &Value, has_ipv6: bool) {
     // This default of an unmanaged Service would be refused with a selector.
     let is_refused = !has_ipv6 && is_unmanaged(old) && text(old, POLICY) == REQUIRE && !is_empty(spec, "selector");
     // An empty policy is invalid, not absent.
