@@ -172,7 +172,7 @@ impl<'a> Writer<'a> {
     fn check_conflicts(&self, entries: &[Entry], changes: &Changes, live: &Value) -> ApiResult<()> {
         let taken = |entry: &Entry| entry.fields.intersection(&changes.of(entry).written);
         let mut conflicts: Vec<(usize, FieldSet)> = entries.iter().map(taken).enumerate().collect();
-        if self.manager == last_applied::MANAGER {
+        if self.manager == last_applied::MANAGER && conflicts.iter().any(|(_, fields)| !fields.is_empty()) {
             let allowed = last_applied::unchanged(self.schema, live);
             conflicts.iter_mut().for_each(|(_, fields)| fields.subtract(&allowed));
         }

@@ -4,6 +4,7 @@
 use serde_json::{json, Value};
 
 use super::program::Report;
+use crate::plain::items;
 
 const PAST: &str = "2000-01-01T00:00:00Z";
 const FUTURE: &str = "2200-01-01T00:00:00Z";
@@ -38,7 +39,7 @@ pub(super) fn status(pod: &Value, report: Report, time: &str) -> Value {
         conditions.push(json!({"type": "DisruptionTarget", "status": "True", "lastTransitionTime": time}));
     } else {
         // A kubelet keeps this condition. If it were dropped, only Keelstone would add it again.
-        let known = pod["status"]["conditions"].as_array().into_iter().flatten();
+        let known = items(&pod["status"]["conditions"]);
         conditions.extend(known.filter(|condition| condition["reason"] == "DeletionByTaintManager").cloned());
     }
     let restarts = pod["status"]["containerStatuses"][0]["restartCount"].as_i64().unwrap_or(0);

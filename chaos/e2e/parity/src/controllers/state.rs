@@ -10,7 +10,7 @@ use regex::{Captures, Regex};
 use serde_json::{json, Map, Value};
 
 use super::{cluster::Cached, endpoints};
-use crate::plain::pattern_of;
+use crate::plain::{items, pattern_of};
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -188,8 +188,7 @@ fn shown(kind: &str, object: &Value) -> Value {
             shown["spec"]["initContainer"] = only(&spec["initContainers"][0], &["restartPolicy", "resources"]);
             let toleration =
                 |one: &Value| only(one, &["key", "operator", "effect"]).to_string().replace(['"', '{', '}'], "");
-            shown["spec"]["tolerations"] =
-                spec["tolerations"].as_array().into_iter().flatten().map(toleration).collect();
+            shown["spec"]["tolerations"] = items(&spec["tolerations"]).map(toleration).collect();
             let container = only(&status["containerStatuses"][0], &["restartCount", "state"]);
             status = json!({"phase": status["phase"], "conditions": status["conditions"], "container": container});
         }
@@ -203,7 +202,7 @@ fn shown(kind: &str, object: &Value) -> Value {
         // It depends on whether the garbage collector has deleted that revision before the controller's last pass.
         "StatefulSet" if meta::deletion_timestamp(object).is_some() => status["currentRevision"] = Value::Null,
         "CronJob" => {
-            let active = status["active"].as_array().into_iter().flatten().map(|job| job["name"].to_string());
+            let active = items(&status["active"]).map(|job| job["name"].to_string());
             status["active"] = active.collect::<BTreeSet<_>>().iter().map(|name| name.trim_matches('"')).collect();
         }
         _ => {}

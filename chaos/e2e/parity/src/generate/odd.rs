@@ -7,7 +7,7 @@ use super::{
     focus::Choice,
     template::{sample, Extent},
 };
-use crate::program::TWICE;
+use crate::{plain::items, program::TWICE};
 
 /// These say which object is meant, so they always stay as they are.
 const IDENTITY: [&str; 4] = ["/apiVersion", "/kind", "/metadata", "/metadata/name"];
@@ -65,7 +65,7 @@ pub(super) fn spoil(random: &mut StdRng, oddity: &Choice, body: &mut Value, othe
         }
         (10.., Value::String(text)) => *text = INVALID_TEXTS.choose(random).copied().unwrap_or_default().into(),
         (10.., Value::Number(_)) => *value = json!(INVALID_NUMBERS.choose(random)),
-        (_, Value::Array(list)) => list.extend(other.as_array().into_iter().flatten().cloned()),
+        (_, Value::Array(list)) => list.extend(items(&other).cloned()),
         (_, Value::Number(number)) => *value = json!(number.as_f64()),
         _ => remove(body, &pointer),
     }

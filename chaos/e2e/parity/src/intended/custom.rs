@@ -7,6 +7,7 @@ use super::mismatch::{all_causes, pointer_to, Mismatch, GENERATION, OWNERS};
 use crate::{
     alike::{is_custom, value, Difference},
     generate::pointers,
+    plain::items,
     program::{Step, TWICE},
     text,
 };
@@ -42,7 +43,7 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn has_empty_keyword(&self) -> bool {
-        let versions = self.ours["spec"]["versions"].as_array().into_iter().flatten();
+        let versions = items(&self.ours["spec"]["versions"]);
         let mut keywords = versions.filter_map(|version| version["schema"]["openAPIV3Schema"].as_object()).flatten();
         all_causes(self.theirs, |cause| text(&cause["message"]).contains("allowed at the root of the schema"))
             && keywords.any(|(name, given)| (given.is_object() || given.is_array()) && value(name, given).is_none())
@@ -146,7 +147,7 @@ impl Mismatch<'_> {
             return at.ends_with("/unknown");
         }
         let steps = self.setup.iter().chain(self.earlier);
-        let mut versions = steps.filter_map(|step| step.body["spec"]["versions"].as_array()).flatten();
+        let mut versions = steps.flat_map(|step| items(&step.body["spec"]["versions"]));
         versions.any(|version| at.split('/').skip(1).try_fold(&version["schema"]["openAPIV3Schema"], below).is_none())
     }
 
@@ -168,7 +169,7 @@ impl Mismatch<'_> {
         let is_kept = |cause: &Value| {
             let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
             let item = pointer_to(item);
-            let mut paths = self.step.body.as_array().into_iter().flatten().map(|operation| text(&operation["path"]));
+            let mut paths = items(&self.step.body).map(|operation| text(&operation["path"]));
             self.step.body.pointer(&item).is_none()
                 && paths.all(|path| !path.starts_with(&item) && !item.starts_with(path.trim_end_matches('-')))
                 && self.ours.pointer(&item).is_some_and(|item| item["name"].is_null())
@@ -209,7 +210,7 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn spares_unserved_version(&self) -> bool {
-        let mut versions = self.definition["spec"]["versions"].as_array().into_iter().flatten();
+        let mut versions = items(&self.definition["spec"]["versions"]);
         let Some(unserved) = versions.find(|version| version["served"] == false) else { return false };
         let is_in_it = |entry: &Value| text(&entry["apiVersion"]).ends_with(text(&unserved["name"]));
         self.writes_status()

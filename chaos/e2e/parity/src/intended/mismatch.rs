@@ -9,6 +9,7 @@ use super::ADDED_HOSTS;
 use crate::{
     alike::{is_custom, value, Difference},
     generate::pointers,
+    plain::items,
     program::{Step, TWICE},
     text, webhook,
 };
@@ -176,20 +177,20 @@ impl Mismatch<'_> {
         // The annotation holds its number as text.
         let number = |side: &Option<Value>| side.as_ref()?.to_string().trim_matches('"').parse::<i64>().ok();
         let is_counted = |one: &Difference| {
-            self.has_sent(r#""lifecycle":{}"#)
+            has_empty_lifecycle(&self.step.body)
                 && [GENERATION, of_template].contains(&one.at.as_str())
                 && number(&one.ours).is_some_and(|n| number(&one.theirs) == Some(n + 1))
         };
-        let is_warning = |one: &Difference| one.at == "/headers" && self.differences.iter().any(is_counted);
-        self.differences.iter().all(|one| is_owned(one) || is_counted(one) || is_warning(one))
+        let is_repeated = |one: &Difference| lacks_only_warnings(one) && self.differences.iter().any(is_counted);
+        self.differences.iter().all(|one| is_owned(one) || is_counted(one) || is_repeated(one))
     }
 
     pub(super) fn refuses_empty_lifecycle(&self) -> bool {
         let is_empty = |cause: &Value| {
             let at = pointer_to(text(&cause["field"]));
             let Some(sent) = self.step.body.pointer(&at) else { return false };
-            let changes_immutable = text(&cause["message"]).ends_with("field is immutable")
-                && sent.to_string().contains(r#""lifecycle":{}"#);
+            let changes_immutable =
+                text(&cause["message"]).ends_with("field is immutable") && has_empty_lifecycle(sent);
             at.ends_with("/lifecycle") && value("", sent).is_none()
                 || changes_immutable && self.ours.pointer(&at) == self.before.pointer(&at)
         };
@@ -316,7 +317,7 @@ impl Mismatch<'_> {
     pub(super) fn is_untracked(&self) -> bool {
         let owners = self.ours["metadata"]["managedFields"].to_string();
         // A status that the write discards has no owner.
-        let mut conditions = self.step.body["status"]["conditions"].as_array().into_iter().flatten();
+        let mut conditions = items(&self.step.body["status"]["conditions"]);
         let lacks_key = owners.contains("\"i:")
             || owners.contains(":null}\"")
             || self.before["secrets"].as_array().is_some_and(|all| all.iter().any(|one| one["name"].is_null()))
@@ -454,6 +455,16 @@ impl Mismatch<'_> {
 pub(super) fn all_causes(status: &Value, is_such: impl Fn(&Value) -> bool) -> bool {
     let is_own = |cause: &&Value| !text(&cause["message"]).contains("some validation rules were not checked");
     status["details"]["causes"].as_array().is_some_and(|causes| causes.iter().filter(is_own).all(is_such))
+}
+
+pub(super) fn has_empty_lifecycle(object: &Value) -> bool {
+    object.to_string().contains(r#""lifecycle":{}"#)
+}
+
+fn lacks_only_warnings(one: &Difference) -> bool {
+    let (Some(Value::Array(ours)), Some(Value::Array(theirs))) = (&one.ours, &one.theirs) else { return false };
+    let is_kept = |header: &&Value| ours.contains(header) || !text(header).starts_with("warning: ");
+    one.at == "/headers" && theirs.iter().filter(is_kept).eq(ours)
 }
 
 /// The JSON pointer for the field of a cause.

@@ -151,7 +151,7 @@ pub(crate) fn hidden_divergence(mismatch: &Mismatch<'_>) -> Option<&'static str>
     if mismatch.shuffles_finalizers() {
         return Some(FINALIZERS);
     }
-    if theirs["spec"].to_string().contains(r#""lifecycle":{}"#) {
+    if mismatch::has_empty_lifecycle(&theirs["spec"]) {
         return Some(LIFECYCLE);
     }
     let had_policy = [before, &step.body].iter().any(|one| one["spec"]["internalTrafficPolicy"].is_string());

@@ -5,7 +5,8 @@ use serde_json::{json, Value};
 use super::{explain, explain_panic, Mismatch};
 use crate::{alike, program::Step, script::Answer};
 
-/// Whether two responses to a request differ in an intended way. An object counts as a 200.
+/// Whether two responses to a request differ in an intended way. An object counts as a 200, and its field `headers`
+/// holds the response's headers.
 fn is_intended(title: &str, body: &Value, ours: &Value, theirs: &Value) -> bool {
     is_intended_after(&[], title, body, ours, theirs)
 }
@@ -21,7 +22,11 @@ fn step(title: &str, body: &Value) -> Step {
 fn is_intended_from(before: &Value, earlier: &[Step], step: &Step, ours: &Value, theirs: &Value) -> bool {
     let success = if step.line.starts_with("POST ") { 201 } else { 200 };
     let code = |answer: &Value| answer["code"].as_u64().map_or(success, |code| u16::try_from(code).unwrap());
-    let answer = |body: &Value| Answer { code: code(body), headers: Vec::new(), body: vec![body.clone()] };
+    let answer = |body: &Value| {
+        let mut body = body.clone();
+        let headers = body.as_object_mut().and_then(|map| map.remove("headers")).unwrap_or(json!([]));
+        Answer { code: code(&body), headers: serde_json::from_value(headers).unwrap(), body: vec![body] }
+    };
     let differences = alike::differences(&answer(ours), &answer(theirs));
     assert!(!differences.is_empty(), "{ours} is like {theirs}");
     let mut bodies = earlier.iter().map(|step| &step.body);
@@ -102,6 +107,18 @@ fn an_empty_lifecycle_explains_one_more_generation_in_kubernetes() {
     assert!(!is_intended("apply", &body, &at(2), &at(1)));
     assert!(!is_intended("apply", &body, &at(1), &at(3)));
     assert!(!is_intended("apply", &json!({}), &at(1), &at(2)));
+}
+
+#[test]
+fn an_empty_lifecycle_explains_only_a_warning_that_we_lack() {
+    let is_excused = |ours: &[&str], theirs: &[&str]| {
+        let at = |generation, headers| json!({"metadata": {"generation": generation}, "headers": headers});
+        is_intended("apply", &json!({"lifecycle": {}}), &at(1, ours), &at(2, theirs))
+    };
+    assert!(is_excused(&["warning: a"], &["warning: a", "warning: b"]));
+    assert!(!is_excused(&["warning: a", "warning: b"], &["warning: a"]));
+    assert!(!is_excused(&["warning: a"], &["warning: b", "warning: c"]));
+    assert!(!is_excused(&[], &["retry-after: 1"]));
 }
 
 #[test]

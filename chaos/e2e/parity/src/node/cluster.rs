@@ -17,7 +17,8 @@ use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::{json, Value};
 use tokio::time::{sleep, Instant};
 
-use super::{generate::CATALOG, program::items};
+use super::generate::CATALOG;
+use crate::plain::items;
 
 pub(super) const OUR_NODE: &str = "w1";
 pub(super) const THEIR_NODE: &str = "w2";

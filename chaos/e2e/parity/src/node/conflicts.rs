@@ -2,8 +2,8 @@
 
 use serde_json::{json, Value};
 
-use super::program::{edit_containers, items, items_mut};
-use crate::generate::remove;
+use super::program::{edit_containers, items_mut};
+use crate::{generate::remove, plain::items};
 
 pub(super) fn resolve(spec: &mut Value) {
     make_valid(spec);

@@ -9,8 +9,12 @@ use std::{
 use regex::Regex;
 use serde_json::{json, Value};
 
-use super::program::{items, items_mut, CONTAINERS};
-use crate::{generate::remove, plain::pattern_of, text};
+use super::program::{items_mut, CONTAINERS};
+use crate::{
+    generate::remove,
+    plain::{items, pattern_of},
+    text,
+};
 
 const VOLUMES: &str = "A pod that waits for a volume already has its IP address, and its containers' status says why.";
 const REASON: &str = "A failed pod's conditions `Ready`, `ContainersReady` and `AllContainersRestarting` are false with reason `PodFailed`.";

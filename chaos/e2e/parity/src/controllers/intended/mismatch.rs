@@ -33,6 +33,13 @@ static ADOPTION: LazyLock<Regex> = LazyLock::new(|| {
 /// The places that change when a StatefulSet creates, updates or deletes a pod.
 static SET_PROGRESS: LazyLock<Regex> =
     LazyLock::new(|| pattern_of(r"^/(StatefulSet|PodDisruptionBudget) .*/status/|^/events/StatefulSet Normal "));
+/// The places in its pods and claims that change when a StatefulSet creates, replaces or deletes them.
+static MANAGED: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(concat!(
+        r"^/\w+ [^/]*(/0/metadata/deletionTimestamp)?$|^/PersistentVolumeClaim .*/metadata/owners",
+        r"|^/Pod [^/]*/0/(spec|status|metadata/(labels|annotations))",
+    ))
+});
 /// The places that change when a DaemonSet replaces a pod.
 static REPLACEMENT: LazyLock<Regex> =
     LazyLock::new(|| pattern_of(r"^/Pod |^/(DaemonSet|PodDisruptionBudget) .*/status/|^/events/DaemonSet "));
@@ -126,7 +133,7 @@ impl Mismatch<'_> {
             let place = one.at.strip_prefix("/Pod ").or(one.at.strip_prefix("/PersistentVolumeClaim "));
             match place.and_then(|place| ordinal_of(place.split('/').next()?)) {
                 Some(ordinal) if ordinal == blocked => one.at.ends_with("~1pod-name"),
-                Some(ordinal) => ordinal > blocked && self.theirs.has_parallel_set(),
+                Some(ordinal) => ordinal > blocked && self.theirs.has_parallel_set() && MANAGED.is_match(&one.at),
                 None => false,
             }
         };

@@ -212,6 +212,8 @@ fn only_a_parallel_set_may_pass_a_blocked_pod() {
     let others = ["/Pod w-0", "/Pod w-1", "/StatefulSet w/0/status/replicas"].map(|at| ("Parallel", at));
     assert_eq!(others.map(explained), [None; 3]);
     assert_eq!(explained(("OrderedReady", "/Pod w-2")), None);
+    let unmanaged = ["/Pod w-2/0/metadata/owners", "/PersistentVolumeClaim data-w-2/0/spec/resources"];
+    assert_eq!(unmanaged.map(|at| explained(("Parallel", at))), [None; 2]);
 }
 
 #[test]

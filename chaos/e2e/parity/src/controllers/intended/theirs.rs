@@ -12,7 +12,7 @@ impl State {
             |condition: &Value| condition["type"] == "SuccessCriteriaMet" || condition["type"] == "FailureTarget";
         let mut unstarted =
             self.objects("Job").map(|job| &job["status"]).filter(|status| status["startTime"].is_null());
-        unstarted.any(|status| status["conditions"].as_array().is_some_and(|all| all.iter().any(is_decided)))
+        unstarted.any(|status| items(&status["conditions"]).any(is_decided))
     }
 
     /// kube-apiserver refuses a status in which an index has both failed and completed.
@@ -62,7 +62,7 @@ impl State {
     /// Kubernetes' second write of the status conflicts with its first, and no pod causes a third.
     pub(super) fn has_unreported_rollout(&self) -> bool {
         let has_reason = |kind, reason: &str| {
-            let mut conditions = self.objects(kind).filter_map(|one| one["status"]["conditions"].as_array()).flatten();
+            let mut conditions = self.objects(kind).flat_map(|one| items(&one["status"]["conditions"]));
             conditions.any(|condition| condition["reason"] == reason)
         };
         has_reason("Deployment", "DeploymentResumed") && has_reason("ReplicaSet", "FailedCreate")
