@@ -11,7 +11,7 @@ use serde_json::{json, Value};
 use super::{
     cluster::{Cluster, OUR_NODE, THEIR_NODE},
     generate,
-    program::{items, Program, Step, CONTAINERS},
+    program::{Program, Step, CONTAINERS},
     run::Run,
     state::{State, REJECTED},
 };
@@ -19,6 +19,7 @@ use crate::{
     alike::Difference,
     generate::remove,
     level::{Finding, Level, Verdict},
+    plain::items,
     rest::{Pace, Rest, Seen},
     steps::{self, picked, Runs},
 };

@@ -18,11 +18,11 @@ use super::{
     cluster::Cluster,
     generate::CATALOG,
     process::Process,
-    program::{items, Program, Step},
+    program::{Program, Step},
     state::State,
 };
 use crate::{
-    plain::pattern_of,
+    plain::{items, pattern_of},
     program::NAMESPACE,
     steps::{failure, picked, refusal},
     text,
