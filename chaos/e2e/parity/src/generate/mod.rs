@@ -148,7 +148,7 @@ fn program_for(seed: u64, mut random: StdRng, revisions: &[Kind]) -> Program {
         let mut awaited = kind.setup();
         let update = awaited.remove(0);
         steps.push(Step { awaited, ..update });
-        generator.follow(kind);
+        steps.extend(generator.follow(kind));
         steps.extend(generator.requests(count));
     }
     steps.extend(generator.end(!later.is_empty()));

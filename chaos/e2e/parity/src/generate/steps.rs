@@ -74,18 +74,16 @@ impl<'a> Steps<'a> {
 
     /// Kubernetes stores what an apply has sent without pruning it. The next write does that, with an event that shows no
     /// change. The comparison can only overlook such an event after another one, so it must come before the watch starts.
-    pub fn rewrite_all(&mut self) -> Vec<Step> {
-        let mut steps = Vec::new();
-        for name in self.last.keys().cloned().collect::<Vec<_>>() {
-            self.name = name;
-            steps.push(Step::new("empty patch", "PATCH", &self.url()).body(MERGE, json!({})));
-        }
-        steps
+    pub fn rewrite_all(&self) -> Vec<Step> {
+        self.urls().map(|url| Step::new("empty patch", "PATCH", &url).body(MERGE, json!({}))).collect()
     }
 
-    /// Goes on with another revision of the kind's definition.
-    pub fn follow(&mut self, kind: &'a Kind) {
+    /// Goes on with another revision of the kind's definition. Its schema may add defaults to the stored objects or prune
+    /// them, so they are read again: later writes are judged by what they change.
+    pub fn follow(&mut self, kind: &'a Kind) -> Vec<Step> {
         self.kind = kind;
+        self.choose_target();
+        self.urls().map(|url| Step::new("get", "GET", &url)).collect()
     }
 
     pub fn requests(&mut self, count: usize) -> Vec<Step> {
@@ -168,6 +166,11 @@ impl<'a> Steps<'a> {
 
     fn url(&self) -> String {
         format!("{}/{}", self.collection(), self.name)
+    }
+
+    /// The URLs of all objects that the program has written.
+    fn urls(&self) -> impl Iterator<Item = String> + '_ {
+        self.last.keys().map(|name| format!("{}/{name}", self.collection()))
     }
 
     fn pick<T: Copy + Default>(&mut self, choices: &[T]) -> T {
