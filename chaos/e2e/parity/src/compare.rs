@@ -152,7 +152,7 @@ impl Pair<'_> {
                 return Ok(Verdict::Ended(sentence));
             }
             let object = theirs.body.first().filter(|object| meta::kind(object) == program.kind && !case.is_dry_run());
-            objects.extend(object.map(|object| (meta::name(object).to_owned(), object.clone())));
+            objects.extend(object.map(|object| (meta::name(object).to_owned(), as_in_json(object))));
             if !step.awaited.is_empty() {
                 definition = worded.clone();
             }
@@ -190,6 +190,18 @@ fn with_more_time(program: &Program) -> Program {
 fn removable(Step { body, awaited, .. }: &Step) -> Vec<String> {
     let is_part = |pointer: &String| awaited.is_empty() && (!body.is_array() || pointer.rfind('/') == Some(0));
     pointers(body).into_iter().filter(is_part).collect()
+}
+
+/// A response in protobuf lacks the type of a StatefulSet's claim templates, which a later write would seem to add.
+fn as_in_json(object: &Value) -> Value {
+    let mut object = object.clone();
+    let is_set = meta::kind(&object) == "StatefulSet";
+    if let Some(Value::Array(claims)) = object.pointer_mut("/spec/volumeClaimTemplates").filter(|_| is_set) {
+        for claim in claims {
+            (claim["apiVersion"], claim["kind"]) = ("v1".into(), "PersistentVolumeClaim".into());
+        }
+    }
+    object
 }
 
 fn has_timed_out(answer: &Answer) -> bool {

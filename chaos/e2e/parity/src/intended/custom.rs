@@ -9,7 +9,7 @@ use crate::{
     generate::pointers,
     plain::items,
     program::{Step, TWICE},
-    text,
+    text, webhook,
 };
 
 impl Mismatch<'_> {
@@ -127,8 +127,8 @@ impl Mismatch<'_> {
         let is_removed = meta::deletion_timestamp(self.theirs).is_some() && meta::finalizers(self.theirs).is_empty();
         let is_pruned = |one: &Difference| {
             let at = one.at.trim_start_matches("/body");
-            one.ours.is_none()
-                && self.step.body.pointer(at).is_some_and(|sent| sent.is_null() || self.is_undeclared(at))
+            let is_dropped = |sent: &Value| sent.is_null() || self.is_undeclared(at) || is_empty_metadata(at, sent);
+            one.ours.is_none() && self.step.body.pointer(at).is_some_and(is_dropped)
         };
         self.step.title == "apply"
             && is_custom(self.theirs)
@@ -154,13 +154,19 @@ impl Mismatch<'_> {
     /// This shows only in a version in which the field is no embedded resource, so after the write.
     pub(super) fn has_stored_empty_metadata(&self) -> bool {
         let is_applied_empty = |one: &Difference| {
-            let at = one.at.trim_start_matches("/body");
-            let applies = |step: &Step| step.title.starts_with("apply") && step.body.pointer(at) == one.theirs.as_ref();
-            at.rfind("/metadata/").is_some_and(|depth| depth > 0)
-                && one.ours.is_none()
-                && one.theirs.as_ref().is_some_and(|empty| value("", empty).is_none())
+            // The object may be an item of a list, and the apply may have used the other version's field names.
+            let at = one.at.find("/spec/").map_or(one.at.trim_start_matches("/body"), |start| &one.at[start..]);
+            let applies = |step: &Step| {
+                [meta::api_version(&step.body), "any/v1", "any/v2"].iter().any(|version| {
+                    let mut body = step.body.clone();
+                    webhook::convert(&mut body, version);
+                    body.pointer(at) == one.theirs.as_ref()
+                })
+            };
+            one.ours.is_none()
+                && one.theirs.as_ref().is_some_and(|kept| is_empty_metadata(at, kept))
                 && self.before.pointer(at).is_none()
-                && self.earlier.iter().any(applies)
+                && self.earlier.iter().filter(|step| step.title.starts_with("apply")).any(applies)
         };
         !self.definition.is_null() && self.differences.iter().all(is_applied_empty)
     }
@@ -217,4 +223,9 @@ impl Mismatch<'_> {
             && meta::managed_fields(self.before).iter().any(is_in_it)
             && (self.codes.1 == 409 || self.is_only_in(&[OWNERS]))
     }
+}
+
+/// True for an empty field in the metadata of an embedded resource, which pruning removes.
+fn is_empty_metadata(at: &str, field: &Value) -> bool {
+    at.rfind("/metadata/").is_some_and(|depth| depth > 0) && value("", field).is_none()
 }

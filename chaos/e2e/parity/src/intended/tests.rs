@@ -285,6 +285,30 @@ fn embedded_metadata_may_be_missing_only_if_it_was_applied_empty() {
 }
 
 #[test]
+fn empty_embedded_metadata_is_also_found_under_its_name_in_another_version() {
+    let is_excused = |applied: &str| {
+        let embedding = |field: &str, metadata| thing(&json!({"uid": "u"}), &json!({field: {"metadata": metadata}}));
+        let (plain, empty) = (json!({"name": "a"}), json!({"name": "a", "labels": {}}));
+        let change = step("change", &json!({"kind": "CustomResourceDefinition"}));
+        let earlier = [step("apply", &embedding(applied, empty.clone())), change];
+        is_intended_after(&earlier, "get", &Value::Null, &embedding("e", plain), &embedding("e", empty))
+    };
+    assert!(is_excused("eV2") && !is_excused("f"));
+}
+
+#[test]
+fn the_apply_that_deletes_an_object_may_return_only_empty_embedded_metadata() {
+    let is_excused = |(deleted, labels): (Option<&str>, Value)| {
+        let metadata = json!({"uid": "u", "deletionTimestamp": deleted});
+        let embedding = |inner| thing(&metadata, &json!({"inner": {"metadata": inner}}));
+        let [ours, theirs] = [json!({"name": "a"}), json!({"name": "a", "labels": labels})].map(embedding);
+        is_intended("apply", &theirs, &ours, &theirs)
+    };
+    let cases = [(Some("<time>"), json!({})), (Some("<time>"), json!({"a": "b"})), (None, json!({}))];
+    assert_eq!(cases.map(is_excused), [true, false, false]);
+}
+
+#[test]
 fn a_webhook_may_refuse_the_deletion_of_a_collection_only_if_it_is_repeated() {
     let ours = json!({"code": 403, "message": "admission webhook denied"});
     let is_excused = |earlier, seconds: Option<u32>| {
