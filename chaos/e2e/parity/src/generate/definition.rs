@@ -11,7 +11,7 @@ use super::{
 use crate::{program::NAMESPACE, webhook::name_in_v2};
 
 const SHARED: &str = "Thing";
-const CHANGING: &str = "ChangingThing";
+pub(super) const CHANGING: &str = "ChangingThing";
 /// This many successive seeds share a definition, because kube-apiserver needs much time and memory for each.
 const SEEDS_PER_DEFINITION: u64 = 16;
 /// One in this many seeds has a definition of its own instead, which its program changes.

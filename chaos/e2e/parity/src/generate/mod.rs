@@ -23,7 +23,7 @@ use rand::{rngs::StdRng, seq::IndexedRandom, Rng, SeedableRng};
 use serde::Deserialize;
 use serde_json::{json, Map, Value};
 
-pub(crate) use self::odd::{pointers, remove};
+pub(crate) use self::odd::{is_empty_metadata, pointers, remove};
 use self::steps::{Steps, APPLY};
 use crate::program::{Program, Step, NAMESPACE};
 
@@ -89,6 +89,11 @@ impl Kind {
     /// The names of a program's two objects. Concurrent programs share the objects that have no namespace.
     fn names(&self) -> [String; 2] {
         ["a", "b"].map(|name| if self.is_global { format!("{NAMESPACE}-{name}") } else { name.to_owned() })
+    }
+
+    /// Whether a custom object may be read with another schema than it was written with.
+    fn has_other_schemas(&self) -> bool {
+        self.is_custom && (self.versions.len() > 1 || self.kind == definition::CHANGING)
     }
 
     /// The stored object that dry runs update.

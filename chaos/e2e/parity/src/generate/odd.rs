@@ -7,7 +7,7 @@ use super::{
     focus::Choice,
     template::{sample, Extent},
 };
-use crate::{plain::items, program::TWICE};
+use crate::{alike, plain::items, program::TWICE};
 
 /// These say which object is meant, so they always stay as they are.
 const IDENTITY: [&str; 4] = ["/apiVersion", "/kind", "/metadata", "/metadata/name"];
@@ -106,4 +106,9 @@ pub(super) fn direct(random: &mut StdRng, patch: &mut Value) {
         (4, _) => drop(map.insert("$patch".into(), "replace".into())),
         _ => drop(map.insert("$patch".into(), "delete".into())),
     }
+}
+
+/// True for an empty field in the metadata of an embedded resource, which pruning removes.
+pub(crate) fn is_empty_metadata(at: &str, field: &Value) -> bool {
+    at.rfind("/metadata/").is_some_and(|depth| depth > 0) && alike::value("", field).is_none()
 }

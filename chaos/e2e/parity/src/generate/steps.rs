@@ -282,7 +282,13 @@ impl<'a> Steps<'a> {
     }
 
     fn apply(&mut self, subresource: &str, extent: Extent) -> Step {
-        let body = self.body(subresource, extent);
+        let mut body = self.body(subresource, extent);
+        // Kubernetes stores an applied object without pruning it, and another schema would show what it has kept.
+        if self.kind.has_other_schemas() {
+            let is_empty = |at: &String| body.pointer(at).is_some_and(|field| odd::is_empty_metadata(at, field));
+            let empty: Vec<String> = pointers(&body).into_iter().filter(is_empty).collect();
+            empty.iter().rev().for_each(|at| odd::remove(&mut body, at));
+        }
         self.write("apply", "PATCH", subresource, APPLY, body)
     }
 

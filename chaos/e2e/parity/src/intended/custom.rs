@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::mismatch::{all_causes, pointer_to, Mismatch, GENERATION, OWNERS};
 use crate::{
     alike::{is_custom, value, Difference},
-    generate::pointers,
+    generate::{is_empty_metadata, pointers},
     plain::items,
-    program::{Step, TWICE},
-    text, webhook,
+    program::TWICE,
+    text,
 };
 
 impl Mismatch<'_> {
@@ -151,26 +151,6 @@ impl Mismatch<'_> {
         versions.any(|version| at.split('/').skip(1).try_fold(&version["schema"]["openAPIV3Schema"], below).is_none())
     }
 
-    /// This shows only in a version in which the field is no embedded resource, so after the write.
-    pub(super) fn has_stored_empty_metadata(&self) -> bool {
-        let is_applied_empty = |one: &Difference| {
-            // The object may be an item of a list, and the apply may have used the other version's field names.
-            let at = one.at.find("/spec/").map_or(one.at.trim_start_matches("/body"), |start| &one.at[start..]);
-            let applies = |step: &Step| {
-                [meta::api_version(&step.body), "any/v1", "any/v2"].iter().any(|version| {
-                    let mut body = step.body.clone();
-                    webhook::convert(&mut body, version);
-                    body.pointer(at) == one.theirs.as_ref()
-                })
-            };
-            one.ours.is_none()
-                && one.theirs.as_ref().is_some_and(|kept| is_empty_metadata(at, kept))
-                && self.before.pointer(at).is_none()
-                && self.earlier.iter().filter(|step| step.title.starts_with("apply")).any(applies)
-        };
-        !self.definition.is_null() && self.differences.iter().all(is_applied_empty)
-    }
-
     pub(super) fn keeps_item_without_key(&self) -> bool {
         let is_kept = |cause: &Value| {
             let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
@@ -223,9 +203,4 @@ impl Mismatch<'_> {
             && meta::managed_fields(self.before).iter().any(is_in_it)
             && (self.codes.1 == 409 || self.is_only_in(&[OWNERS]))
     }
-}
-
-/// True for an empty field in the metadata of an embedded resource, which pruning removes.
-fn is_empty_metadata(at: &str, field: &Value) -> bool {
-    at.rfind("/metadata/").is_some_and(|depth| depth > 0) && value("", field).is_none()
 }

@@ -106,6 +106,21 @@ impl Mismatch<'_> {
             && places().all(|at| at.ends_with(ADDED_HOSTS) || at.ends_with("/f:annotations/."))
     }
 
+    /// Patches and ownership work differently if only our object has annotations.
+    pub(super) fn has_only_added_hosts(&self) -> bool {
+        meta::annotations(self.ours).map(|(key, _)| key).eq([ADDED_HOSTS])
+    }
+
+    /// In Kubernetes, the map disappears with its last entry, and its managers lose it.
+    pub(super) fn keeps_owner_of_annotations(&self) -> bool {
+        let is_of_map = |one: &Difference| {
+            one.at.starts_with(OWNERS)
+                && one.theirs.is_none()
+                && (one.at.contains("/f:metadata/f:annotations") || one.ours == Some(json!({"f:annotations": {}})))
+        };
+        self.has_only_added_hosts() && self.differences.iter().all(is_of_map)
+    }
+
     pub(super) fn hides_traffic_policy(&self) -> bool {
         self.theirs["spec"]["type"] == "ExternalName" && self.is_only_in(&["/body/spec/internalTrafficPolicy"])
     }

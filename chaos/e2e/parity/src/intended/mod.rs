@@ -5,7 +5,6 @@ mod mismatch;
 #[cfg(test)]
 mod tests;
 
-use keelstone_machinery::meta;
 use serde_json::Value;
 
 pub(crate) use self::mismatch::Mismatch;
@@ -47,7 +46,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
          and in immutable raw data."),
     (|m| m.respells_raw_number(), "A patch of another field does not rewrite a stored `2.0` in raw data as `2`."),
     (|m| m.refuses_in_preferred_type(), "An error is in JSON if the client prefers a Table or metadata in JSON."),
-    (|m| m.owns_added_hosts(), HOSTS),
+    (|m| m.owns_added_hosts() || m.keeps_owner_of_annotations(), HOSTS),
     (|m| m.hides_traffic_policy(), EXTERNAL),
     (|m| m.owns_taint_time(), "No manager owns the `timeAdded` that the server gives a device's taint."),
     (|m| m.omits_annotations(), "PartialObjectMetadata has the same annotations as the whole object."),
@@ -78,7 +77,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The `scale` of a custom object also works if its replicas are absent or have no manager."),
     (|m| m.has_list_for_format() || m.has_fractional_factor(),
         "A schema's `format` never admits a list, and its fractional limits are not truncated for integers."),
-    (|m| m.counts_pruned_field() || m.returns_pruned_field() || m.has_stored_empty_metadata(),
+    (|m| m.counts_pruned_field() || m.returns_pruned_field(),
         "An applied custom object is pruned before it is validated."),
     (|m| m.keeps_item_without_key(),
         "A custom object with a stored list item that lacks its key can still be updated in its other fields."),
@@ -158,6 +157,5 @@ pub(crate) fn hidden_divergence(mismatch: &Mismatch<'_>) -> Option<&'static str>
     if object["spec"]["type"] == "ExternalName" && had_policy {
         return Some(EXTERNAL);
     }
-    // Patches and ownership work differently if only our object has annotations.
-    meta::annotations(object).map(|(key, _)| key).eq([ADDED_HOSTS]).then_some(HOSTS)
+    mismatch.has_only_added_hosts().then_some(HOSTS)
 }

@@ -273,30 +273,6 @@ fn an_applied_field_may_be_missing_only_if_it_is_undeclared_and_its_object_is_go
 }
 
 #[test]
-fn embedded_metadata_may_be_missing_only_if_it_was_applied_empty() {
-    let is_excused = |title, labels: Value| {
-        let embedding = |metadata| thing(&json!({"uid": "u"}), &json!({"inner": {"metadata": metadata}}));
-        let [ours, theirs] = [json!({"name": "a"}), json!({"name": "a", "labels": labels})].map(embedding);
-        let earlier = [step(title, &theirs), step("change", &json!({"kind": "CustomResourceDefinition"}))];
-        is_intended_after(&earlier, "get", &Value::Null, &ours, &theirs)
-    };
-    assert!(is_excused("apply", json!({})));
-    assert!(!is_excused("apply", json!({"a": "b"})) && !is_excused("update", json!({})));
-}
-
-#[test]
-fn empty_embedded_metadata_is_also_found_under_its_name_in_another_version() {
-    let is_excused = |applied: &str| {
-        let embedding = |field: &str, metadata| thing(&json!({"uid": "u"}), &json!({field: {"metadata": metadata}}));
-        let (plain, empty) = (json!({"name": "a"}), json!({"name": "a", "labels": {}}));
-        let change = step("change", &json!({"kind": "CustomResourceDefinition"}));
-        let earlier = [step("apply", &embedding(applied, empty.clone())), change];
-        is_intended_after(&earlier, "get", &Value::Null, &embedding("e", plain), &embedding("e", empty))
-    };
-    assert!(is_excused("eV2") && !is_excused("f"));
-}
-
-#[test]
 fn the_apply_that_deletes_an_object_may_return_only_empty_embedded_metadata() {
     let is_excused = |(deleted, labels): (Option<&str>, Value)| {
         let metadata = json!({"uid": "u", "deletionTimestamp": deleted});
@@ -305,6 +281,20 @@ fn the_apply_that_deletes_an_object_may_return_only_empty_embedded_metadata() {
         is_intended("apply", &theirs, &ours, &theirs)
     };
     let cases = [(Some("<time>"), json!({})), (Some("<time>"), json!({"a": "b"})), (None, json!({}))];
+    assert_eq!(cases.map(is_excused), [true, false, false]);
+}
+
+#[test]
+fn the_added_hosts_keep_an_owner_of_the_annotations_only_if_they_are_alone() {
+    let is_excused = |(annotation, field): (&str, &str)| {
+        let with = |annotations: Value, fields: Value| {
+            let owners = json!([{"fieldsV1": {"f:metadata": fields}}]);
+            json!({"metadata": {"annotations": annotations, "managedFields": owners}})
+        };
+        let ours = with(json!({super::ADDED_HOSTS: "a", annotation: "a"}), json!({field: {}}));
+        is_intended("JSON patch", &Value::Null, &ours, &with(json!({annotation: "a"}), json!({})))
+    };
+    let cases = [(super::ADDED_HOSTS, "f:annotations"), (super::ADDED_HOSTS, "f:labels"), ("note", "f:annotations")];
     assert_eq!(cases.map(is_excused), [true, false, false]);
 }
 
