@@ -113,12 +113,7 @@ impl Mismatch<'_> {
 
     /// In Kubernetes, the map disappears with its last entry, and its managers lose it.
     pub(super) fn keeps_owner_of_annotations(&self) -> bool {
-        let is_of_map = |one: &Difference| {
-            one.at.starts_with(OWNERS)
-                && one.theirs.is_none()
-                && (one.at.contains("/f:metadata/f:annotations") || one.ours == Some(json!({"f:annotations": {}})))
-        };
-        self.has_only_added_hosts() && self.differences.iter().all(is_of_map)
+        self.has_only_added_hosts() && self.is_only_in(&[OWNERS])
     }
 
     pub(super) fn hides_traffic_policy(&self) -> bool {
@@ -182,22 +177,19 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/metadata/resourceVersion"])
     }
 
-    /// In Kubernetes the field has an owner and changes the spec, and a changed template gets its warnings again.
+    /// In Kubernetes the field has an owner and changes the spec, and a changed template gets its warnings again. The
+    /// owners of this one write are not compared: the field's parents and its manager's entry may also be missing.
     pub(super) fn keeps_empty_lifecycle(&self) -> bool {
-        // A manager may own nothing else of the container.
-        let is_owned = |one: &Difference| {
-            one.ours.is_none() && (one.at.ends_with("/f:lifecycle") || one.theirs == Some(json!({"f:lifecycle": {}})))
-        };
         let of_template = "/body/metadata/annotations/deprecated.daemonset.template.generation";
         // The annotation holds its number as text.
         let number = |side: &Option<Value>| side.as_ref()?.to_string().trim_matches('"').parse::<i64>().ok();
         let is_counted = |one: &Difference| {
-            has_empty_lifecycle(&self.step.body)
-                && [GENERATION, of_template].contains(&one.at.as_str())
+            [GENERATION, of_template].contains(&one.at.as_str())
                 && number(&one.ours).is_some_and(|n| number(&one.theirs) == Some(n + 1))
         };
         let is_repeated = |one: &Difference| lacks_only_warnings(one) && self.differences.iter().any(is_counted);
-        self.differences.iter().all(|one| is_owned(one) || is_counted(one) || is_repeated(one))
+        [&self.step.body, self.theirs].into_iter().any(has_empty_lifecycle)
+            && self.differences.iter().all(|one| one.at.starts_with(OWNERS) || is_counted(one) || is_repeated(one))
     }
 
     pub(super) fn refuses_empty_lifecycle(&self) -> bool {

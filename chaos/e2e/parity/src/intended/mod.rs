@@ -150,7 +150,7 @@ pub(crate) fn hidden_divergence(mismatch: &Mismatch<'_>) -> Option<&'static str>
     if mismatch.shuffles_finalizers() {
         return Some(FINALIZERS);
     }
-    if mismatch::has_empty_lifecycle(&theirs["spec"]) {
+    if mismatch::has_empty_lifecycle(theirs) {
         return Some(LIFECYCLE);
     }
     let had_policy = [before, &step.body].iter().any(|one| one["spec"]["internalTrafficPolicy"].is_string());

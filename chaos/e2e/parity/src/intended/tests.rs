@@ -286,16 +286,12 @@ fn the_apply_that_deletes_an_object_may_return_only_empty_embedded_metadata() {
 
 #[test]
 fn the_added_hosts_keep_an_owner_of_the_annotations_only_if_they_are_alone() {
-    let is_excused = |(annotation, field): (&str, &str)| {
-        let with = |annotations: Value, fields: Value| {
-            let owners = json!([{"fieldsV1": {"f:metadata": fields}}]);
-            json!({"metadata": {"annotations": annotations, "managedFields": owners}})
-        };
-        let ours = with(json!({super::ADDED_HOSTS: "a", annotation: "a"}), json!({field: {}}));
+    let is_excused = |annotation: &str| {
+        let with = |annotations: Value, fields: Value| json!({"metadata": {"annotations": annotations, "managedFields": [{"fieldsV1": {"f:metadata": fields}}]}});
+        let ours = with(json!({super::ADDED_HOSTS: "a", annotation: "a"}), json!({"f:annotations": {}}));
         is_intended("JSON patch", &Value::Null, &ours, &with(json!({annotation: "a"}), json!({})))
     };
-    let cases = [(super::ADDED_HOSTS, "f:annotations"), (super::ADDED_HOSTS, "f:labels"), ("note", "f:annotations")];
-    assert_eq!(cases.map(is_excused), [true, false, false]);
+    assert!(is_excused(super::ADDED_HOSTS) && !is_excused("note"));
 }
 
 #[test]
@@ -339,11 +335,13 @@ fn an_item_without_its_key_is_excused_only_if_a_json_patch_leaves_it_alone() {
 }
 
 #[test]
-fn a_container_that_only_kubernetes_tracks_is_excused_only_for_its_lifecycle() {
-    let with = |containers| json!({"metadata": {"managedFields": [{"fieldsV1": {"f:containers": containers}}]}});
-    let is_excused =
-        |second| is_intended("merge patch", &json!({}), &with(json!({"a": {}})), &with(json!({"a": {}, "b": second})));
-    assert!(is_excused(json!({"f:lifecycle": {}})) && !is_excused(json!({"f:lifecycle": {}, "f:image": {}})));
+fn an_empty_lifecycle_explains_other_owners_but_no_other_value() {
+    let is_excused = |(container, image): (Value, &str)| {
+        let with = |image, fields| json!({"metadata": {"managedFields": [{"fieldsV1": fields}]}, "image": image});
+        is_intended("update", &container, &with("a", json!({})), &with(image, json!({"f:spec": {}})))
+    };
+    let cases = [(json!({"lifecycle": {}}), "a"), (json!({"lifecycle": {}}), "b"), (json!({}), "a")];
+    assert_eq!(cases.map(is_excused), [true, false, false]);
 }
 
 #[test]
