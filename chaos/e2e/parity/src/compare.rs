@@ -76,27 +76,32 @@ impl Level for Pair<'_> {
     /// A difference counts only if a second run shows it too: kube-apiserver's admission reads caches that may lag.
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         match self.run(program, name).await? {
-            Verdict::Different(_) => self.compare(&with_more_time(program), name, CACHE_LAG).await,
+            Verdict::Different(found) => {
+                self.compare(&with_more_time(program), name, found.program.steps.len().checked_sub(1)).await
+            }
             verdict => Ok(verdict),
         }
     }
 
     async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
-        self.compare(program, name, Duration::ZERO).await
+        self.compare(program, name, None).await
     }
 }
 
 impl Pair<'_> {
-    /// Only kube-apiserver gets the time `lag` after each deletion, so that a stale read of ours still shows.
-    async fn compare(&self, program: &Program, name: &str, lag: Duration) -> io::Result<Verdict<Program>> {
+    /// `suspect` is the index of the step at which an earlier run has differed. kube-apiserver then gets time before that
+    /// step and after each deletion. Keelstone does not, so that a stale read of ours still shows.
+    async fn compare(&self, program: &Program, name: &str, suspect: Option<usize>) -> io::Result<Verdict<Program>> {
         let mut script = program.script(&format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed)));
         let [mut ours, mut theirs] =
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
         let (mut codes, mut objects, mut definition) = (Vec::new(), BTreeMap::<String, Value>::new(), Value::Null);
         for (index, case) in script.cases.iter_mut().enumerate() {
             let their_turn = async {
-                if program.steps[..codes.len()].last().is_some_and(|step| step.line.starts_with("DELETE ")) {
-                    tokio::time::sleep(lag).await;
+                let has_deleted =
+                    program.steps[..codes.len()].last().is_some_and(|step| step.line.starts_with("DELETE "));
+                if suspect.is_some_and(|suspect| has_deleted || suspect == codes.len()) {
+                    tokio::time::sleep(CACHE_LAG).await;
                 }
                 theirs.ask(case).await
             };

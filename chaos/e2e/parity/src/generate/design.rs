@@ -136,8 +136,7 @@ fn vary_field(random: &mut StdRng, schema: &mut Value) {
         _ if field.contains_key("x-kubernetes-embedded-resource") => {}
         Some("array") => field.retain(|keyword, _| !keyword.starts_with("x-kubernetes-list-")),
         Some("object") if random.random_bool(0.3) => toggle(field, "x-kubernetes-preserve-unknown-fields", true.into()),
-        // An intended difference: Kubernetes keeps the owners of untyped entries.
-        Some("object") if field.get("additionalProperties").is_some_and(|entries| entries["type"].is_null()) => {}
+        Some("object") if schema::has_untyped_entries(field) => {}
         Some("object") => toggle(field, "x-kubernetes-map-type", "atomic".into()),
         Some("integer" | "number") => toggle(field, "default", 2.into()),
         Some("boolean") => toggle(field, "default", false.into()),

@@ -93,10 +93,16 @@ pub(super) fn any(random: &mut StdRng, depth: u32) -> Part {
         9 if depth == 1 => (embedded(), false),
         _ => (scalar(random), false),
     };
-    if may_be_atomic && random.random_bool(0.2) {
+    if may_be_atomic && random.random_bool(0.2) && !part.schema.as_object().is_some_and(has_untyped_entries) {
         part.schema["x-kubernetes-map-type"] = "atomic".into();
     }
     part
+}
+
+/// Such a map is never atomic, because of an intended difference: if it becomes so, Kubernetes keeps the owners of its
+/// entries.
+pub(super) fn has_untyped_entries(schema: &Map<String, Value>) -> bool {
+    schema.get("additionalProperties").is_some_and(|entries| entries["type"].is_null())
 }
 
 /// A list with the key `name`, and sometimes a second key that has a default.

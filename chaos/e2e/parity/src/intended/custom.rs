@@ -69,15 +69,17 @@ impl Mismatch<'_> {
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
         let is_respelled = |cause: &Value| {
-            let at = pointer_to(text(&cause["field"]));
-            let has_float =
-                |sent: &Value| sent.is_f64() || sent.as_array().is_some_and(|all| all.iter().any(Value::is_f64));
-            self.before.pointer(&at).is_some_and(|stored| self.ours.pointer(&at) == Some(stored))
-                && self
-                    .step
-                    .body
-                    .pointer(&at)
-                    .is_some_and(|sent| has_float(sent) && self.before.pointer(&at) != Some(sent))
+            let field = pointer_to(text(&cause["field"]));
+            // A missing field is a fault of the map that lacks it.
+            let parent = field.rsplit_once('/').filter(|_| cause["reason"] == "FieldValueRequired");
+            let at = parent.map_or(field.as_str(), |(parent, _)| parent);
+            let has_float = |sent: &Value| {
+                sent.is_f64() || pointers(sent).iter().any(|at| sent.pointer(at).is_some_and(Value::is_f64))
+            };
+            self.before.pointer(at).is_some_and(|stored| {
+                self.ours.pointer(at) == Some(stored)
+                    && self.step.body.pointer(at).is_some_and(|sent| has_float(sent) && sent != stored)
+            })
         };
         let is_inexact = |cause: &Value| {
             let stored = self.ours.pointer(&pointer_to(text(&cause["field"])));
@@ -156,7 +158,8 @@ impl Mismatch<'_> {
             let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
             let item = pointer_to(item);
             let mut paths = items(&self.step.body).map(|operation| text(&operation["path"]));
-            self.step.body.pointer(&item).is_none()
+            // An apply puts its own items after the stored ones.
+            self.step.body.pointer(&item).is_none_or(|sent| sent["name"].is_string())
                 && paths.all(|path| !path.starts_with(&item) && !item.starts_with(path.trim_end_matches('-')))
                 && self.ours.pointer(&item).is_some_and(|item| item["name"].is_null())
         };

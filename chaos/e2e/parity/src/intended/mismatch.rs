@@ -201,7 +201,7 @@ impl Mismatch<'_> {
             at.ends_with("/lifecycle") && value("", sent).is_none()
                 || changes_immutable && self.ours.pointer(&at) == self.before.pointer(&at)
         };
-        self.codes.0 < 300 && all_causes(self.theirs, is_empty)
+        self.is_valid_for_us() && all_causes(self.theirs, is_empty)
     }
 
     pub(super) fn repeats_raw_field(&self) -> bool {
@@ -237,7 +237,7 @@ impl Mismatch<'_> {
                 text(&self.theirs["message"]).contains("InPlacePodVerticalScalingInitContainers")
                     && inits(self.ours) == inits(self.before)
             }
-            (201, 403) => {
+            (_, 403) if self.is_valid_for_us() => {
                 text(&self.theirs["message"]).contains("Overhead set without")
                     && self.step.body["spec"]["overhead"] == json!({})
             }
@@ -437,6 +437,13 @@ impl Mismatch<'_> {
         } else {
             ""
         }
+    }
+
+    /// Whether our write has succeeded, or only the storage has refused it. Kubernetes may not get that far.
+    fn is_valid_for_us(&self) -> bool {
+        self.codes.0 < 300
+            || self.ours["reason"] == "AlreadyExists"
+            || text(&self.ours["message"]).starts_with("resourceVersion should not be set")
     }
 
     /// Whether the program has a mutating webhook or policy.

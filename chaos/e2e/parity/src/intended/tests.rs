@@ -295,6 +295,25 @@ fn the_added_hosts_keep_an_owner_of_the_annotations_only_if_they_are_alone() {
 }
 
 #[test]
+fn only_the_storage_may_refuse_a_pod_with_an_empty_overhead() {
+    let theirs = json!({"code": 403, "message": "Pod Overhead set without corresponding RuntimeClass"});
+    let is_excused = |ours| is_intended("create", &json!({"spec": {"overhead": {}}}), &ours, &theirs);
+    assert!(is_excused(json!({"code": 201})) && is_excused(json!({"code": 409, "reason": "AlreadyExists"})));
+    assert!(is_excused(json!({"code": 400, "message": "resourceVersion should not be set on objects to be created"})));
+    assert!(!is_excused(json!({"code": 400, "message": "cannot be decoded"})));
+}
+
+#[test]
+fn a_respelled_number_explains_a_missing_field_only_in_its_own_map() {
+    let stored = thing(&json!({"uid": "u"}), &json!({"b": {"c": 2}, "size": 2}));
+    let cause = json!({"field": "spec.b.a", "reason": "FieldValueRequired"});
+    let theirs = json!({"code": 422, "details": {"causes": [cause]}});
+    let is_excused =
+        |spec| is_intended_from(&stored, &[], &step("merge patch", &json!({"spec": spec})), &stored, &theirs);
+    assert!(is_excused(json!({"b": {"c": 2.0}})) && !is_excused(json!({"b": {"c": 2}, "size": 2.0})));
+}
+
+#[test]
 fn a_webhook_may_refuse_the_deletion_of_a_collection_only_if_it_is_repeated() {
     let ours = json!({"code": 403, "message": "admission webhook denied"});
     let is_excused = |earlier, seconds: Option<u32>| {
