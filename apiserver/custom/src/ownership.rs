@@ -59,11 +59,9 @@ fn field_facts(shape: Shape, schema: &Schema) -> FieldFacts {
 
 fn shape(facts: &mut Facts, schema: &Schema, name: &str) -> Shape {
     match (schema.kind.as_str(), &schema.items) {
-        _ if schema.int_or_string => Shape::IntOrString,
         ("array", Some(items)) => Shape::List(Box::new(shape(facts, items, name))),
-        // One without fields is owned entry by entry.
-        ("object", _) => Shape::Struct(add(facts, schema, name, None)),
-        ("", _) if schema.preserve => Shape::Struct(add(facts, schema, name, None)),
+        // One without fields is owned entry by entry. So is a map in an int-or-string, which another schema has admitted.
+        ("object" | "", _) => Shape::Struct(add(facts, schema, name, None)),
         _ => Shape::String,
     }
 }

@@ -154,6 +154,9 @@ impl Mismatch<'_> {
     }
 
     pub(super) fn keeps_item_without_key(&self) -> bool {
+        // Kubernetes skips the CEL rules of such an object, which may refuse the update here.
+        let skips_rules = self.codes.0 == 422 && text(&self.theirs["message"]).contains("rules were not checked");
+        let object = if skips_rules { self.before } else { self.ours };
         let is_kept = |cause: &Value| {
             let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };
             let item = pointer_to(item);
@@ -161,15 +164,15 @@ impl Mismatch<'_> {
             // An apply puts its own items after the stored ones.
             self.step.body.pointer(&item).is_none_or(|sent| sent["name"].is_string())
                 && paths.all(|path| !path.starts_with(&item) && !item.starts_with(path.trim_end_matches('-')))
-                && self.ours.pointer(&item).is_some_and(|item| item["name"].is_null())
+                && object.pointer(&item).is_some_and(|item| item["name"].is_null())
         };
         let lacks_key = ["].name: Required", "] in body must be of type object"];
-        self.codes == (200, 422)
+        (self.codes == (200, 422) || skips_rules)
             && lacks_key.iter().any(|words| text(&self.theirs["message"]).contains(words))
             && match meta::kind(self.ours) {
                 // It writes no list.
                 "Scale" => all_causes(self.theirs, |cause| text(&cause["field"]).contains('[')),
-                _ => is_custom(self.ours) && all_causes(self.theirs, is_kept),
+                _ => is_custom(object) && all_causes(self.theirs, is_kept),
             }
     }
 

@@ -324,7 +324,10 @@ impl Mismatch<'_> {
     pub(super) fn is_untracked(&self) -> bool {
         let owners = self.ours["metadata"]["managedFields"].to_string();
         // A status that the write discards has no owner.
-        let mut conditions = items(&self.step.body["status"]["conditions"]);
+        let added =
+            items(&self.step.body).filter(|operation| text(&operation["path"]).starts_with("/status/conditions/"));
+        let added = added.map(|operation| &operation["value"]).filter(|value| value.is_object());
+        let mut conditions = items(&self.step.body["status"]["conditions"]).chain(added);
         let lacks_key = owners.contains("\"i:")
             || owners.contains(":null}\"")
             || self.before["secrets"].as_array().is_some_and(|all| all.iter().any(|one| one["name"].is_null()))

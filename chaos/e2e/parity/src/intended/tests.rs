@@ -314,6 +314,28 @@ fn a_respelled_number_explains_a_missing_field_only_in_its_own_map() {
 }
 
 #[test]
+fn an_item_without_a_key_is_excused_only_if_it_was_stored() {
+    let with = |item| thing(&json!({"uid": "u"}), &json!({"b": [item]}));
+    let (keyless, keyed) = (with(json!({"zone": "x"})), with(json!({"name": "p"})));
+    let refusal = |field, message| json!({"code": 422, "status": "Failure", "message": message, "details": {"causes": [{"field": field}]}});
+    let theirs = refusal("spec.b[0].name", "spec.b[0].name: Required value, some validation rules were not checked");
+    let is_excused = |before, sent, ours| is_intended_from(before, &[], &step("apply", sent), ours, &theirs);
+    assert!(is_excused(&keyless, &keyed, &keyless) && !is_excused(&keyed, &keyless, &keyless));
+    let by_rule = refusal("spec.f", "failed rule");
+    assert!(is_excused(&keyless, &keyed, &by_rule) && !is_excused(&keyed, &keyed, &by_rule));
+}
+
+#[test]
+fn a_json_patch_is_untracked_only_if_it_adds_a_condition_without_a_type() {
+    let is_excused = |condition| {
+        let patch = json!([{"op": "add", "path": "/status/conditions/0", "value": condition}]);
+        let tracked = json!({"metadata": {"name": "a", "managedFields": [{"manager": "one"}]}});
+        is_intended("JSON patch", &patch, &tracked, &json!({"metadata": {"name": "a"}}))
+    };
+    assert!(is_excused(json!({"status": "True"})) && !is_excused(json!({"type": "P"})));
+}
+
+#[test]
 fn a_webhook_may_refuse_the_deletion_of_a_collection_only_if_it_is_repeated() {
     let ours = json!({"code": 403, "message": "admission webhook denied"});
     let is_excused = |earlier, seconds: Option<u32>| {
