@@ -58,7 +58,9 @@ fn same(shape: &Shape, a: &Value, b: &Value) -> bool {
                 && a.as_object().into_iter().flatten().all(is_in_b)
         }
         Shape::Quantity => amount(a).is_some_and(|a| amount(b).is_some_and(|b| a.cmp(&b).is_eq())),
-        Shape::Raw | Shape::Fields | Shape::Any | Shape::OrBool(_) | Shape::OrList(_) => check::same(a, b),
+        // Its reader decides what an empty value means.
+        Shape::Raw => false,
+        Shape::Fields | Shape::Any | Shape::OrBool(_) | Shape::OrList(_) => check::same(a, b),
         _ => is_zero(a) && is_zero(b),
     }
 }
