@@ -1,11 +1,12 @@
 //! The flags of `up` for a cluster that exists. Each is applied or refused.
 
-use std::{net::TcpListener, path::Path};
+use std::path::Path;
 
 use keelstone_status::shell_word;
 
 use super::{
     commands::UpArguments,
+    known, ports,
     process::Processes,
     rootless::FORWARDER,
     spec::{ClusterSpec, Timings},
@@ -40,9 +41,11 @@ pub fn move_balancer(asked: Option<u16>, spec: &mut ClusterSpec, processes: &Pro
     if port == spec.balancer_port && processes.running(listener).is_some() {
         return Ok(());
     }
-    let bind = |port| TcpListener::bind((spec.host, port))?.local_addr();
-    let free = bind(port).or_else(|error| if asked == Some(0) { bind(0) } else { Err(error) });
-    spec.balancer_port = free.map_err(|error| port_refusal(port, &error))?.port();
+    spec.balancer_port = match ports::check(spec.host, port) {
+        Ok(()) => port,
+        Err(_) if asked == Some(0) => ports::reserve(&known::ports())?.start,
+        Err(error) => return Err(port_refusal(port, &error)),
+    };
     processes.stop(&["balancer".into(), listener.into()]);
     Ok(())
 }

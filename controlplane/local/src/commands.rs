@@ -16,6 +16,7 @@ use super::{
     cluster::{containerd_name, ingress_name, Cluster},
     fault, known,
     network::{self, Network},
+    ports,
     process::Processes,
     rootless,
     spec::{ClusterRequest, ClusterSpec, Timings, WORKERS_MAX},
@@ -224,7 +225,8 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
     }
     let timings = if arguments.default_timings { Timings::DEFAULT } else { Timings::FAST };
     let port = arguments.port.unwrap_or(DEFAULT_PORT);
-    let mut request = ClusterRequest { masters, workers, port, runtime, timings, network: None };
+    let free_ports = ports::reserve(&known::ports())?;
+    let mut request = ClusterRequest { masters, workers, port, free_ports, runtime, timings, network: None };
     let planned =
         |request: &ClusterRequest| ClusterSpec::plan(request).map_err(|error| changes::port_refusal(port, &error));
     if request.runtime == "cri" && !is_root {

@@ -134,10 +134,7 @@ mod tests {
     use keelstone_lifecycle::pki::Pki;
 
     use super::*;
-    use crate::{
-        process::Processes,
-        spec::{ClusterRequest, ClusterSpec, Timings},
-    };
+    use crate::{process::Processes, spec::ClusterSpec};
 
     fn pid_limit(spec: ClusterSpec) -> Option<String> {
         let temporary = tempfile::tempdir().unwrap();
@@ -157,11 +154,9 @@ mod tests {
 
     #[test]
     fn only_a_new_cluster_limits_the_processes_of_its_pods() {
-        let (runtime, timings) = ("cri".to_owned(), Timings::FAST);
         let old: ClusterSpec = serde_json::from_str(include_str!("cluster_version_1.json")).unwrap();
-        assert_eq!(pid_limit(ClusterSpec { runtime: runtime.clone(), ..old }), None);
-        let request = ClusterRequest { masters: 1, workers: 1, port: 0, runtime, timings, network: None };
-        let saved = serde_json::to_string(&ClusterSpec::plan(&request).unwrap()).unwrap();
+        assert_eq!(pid_limit(ClusterSpec { runtime: "cri".into(), ..old }), None);
+        let saved = serde_json::to_string(&ClusterSpec::example(1, 1, None)).unwrap();
         assert_eq!(pid_limit(serde_json::from_str(&saved).unwrap()).as_deref(), Some("4096"));
     }
 }

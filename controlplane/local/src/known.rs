@@ -67,6 +67,11 @@ pub fn all() -> Vec<Known> {
     all
 }
 
+/// The ports of all clusters, also of stopped ones.
+pub fn ports() -> Vec<u16> {
+    all().iter().flat_map(|known| known.spec.ports()).collect()
+}
+
 impl Known {
     fn has_directory(&self) -> bool {
         ClusterSpec::is_in(&self.dir)

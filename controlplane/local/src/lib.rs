@@ -14,6 +14,7 @@ mod known;
 mod load;
 mod logs;
 mod network;
+mod ports;
 mod process;
 mod ready;
 mod rootless;

@@ -275,7 +275,6 @@ fn batch(namespace: Option<&str>, text: &str) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::{ClusterRequest, Timings};
 
     #[test]
     fn a_taken_range_is_left_alone() {
@@ -302,15 +301,7 @@ mod tests {
     #[test]
     fn the_plan_is_as_written() {
         let dir = Path::new("/somewhere/run");
-        let request = ClusterRequest {
-            masters: 1,
-            workers: 2,
-            port: 0,
-            runtime: "cri".into(),
-            timings: Timings::FAST,
-            network: Some(142),
-        };
-        let spec = ClusterSpec::plan(&request).unwrap();
+        let spec = ClusterSpec::example(1, 2, Some(142));
         let network = spec.network.clone().unwrap();
         let mut plan = format!("# machine\n{}", machine_settings(dir, &network, &spec));
         for worker in &spec.workers {

@@ -2,7 +2,8 @@
 //! start time, so that a recycled pid is never taken for it.
 
 use std::{
-    fs, io,
+    fs,
+    io::{self, Read, Seek, SeekFrom},
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -20,6 +21,7 @@ use super::known;
 
 const STOP_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
+const LAST_LINE_BYTES_MAX: u64 = 2048;
 
 /// A started process, as its `<name>.pid` file has it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -48,6 +50,14 @@ impl Processes {
 
     pub fn log(&self, name: &str) -> PathBuf {
         self.dir.join("logs").join(format!("{name}.log"))
+    }
+
+    /// The last line of a log, where a process reports why it exits.
+    pub fn last_line(&self, name: &str) -> io::Result<String> {
+        let (mut log, mut end) = (fs::File::open(self.log(name))?, Vec::new());
+        log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(LAST_LINE_BYTES_MAX)))?;
+        log.take(LAST_LINE_BYTES_MAX).read_to_end(&mut end)?;
+        Ok(String::from_utf8_lossy(&end).lines().last().unwrap_or_default().to_owned())
     }
 
     fn pid_file(&self, name: &str) -> PathBuf {
@@ -162,5 +172,16 @@ mod tests {
         processes.stop(&["a".to_owned()]);
         assert!(processes.running("a").is_none());
         fs::remove_dir_all(dir).unwrap();
+    }
+
+    #[test]
+    fn a_long_last_line_loses_its_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let processes = Processes::new(dir.path()).unwrap();
+        let longest = "x".repeat(LAST_LINE_BYTES_MAX.try_into().unwrap());
+        for (log, line) in [("first\nlast\n".to_owned(), "last"), (format!("y{longest}"), &longest)] {
+            fs::write(processes.log("a"), log).unwrap();
+            assert_eq!(processes.last_line("a").unwrap(), line);
+        }
     }
 }

@@ -41,8 +41,8 @@ impl Cluster {
                 return Ok(());
             }
             if let Some(dead) = self.dead() {
-                let log = self.processes.log(&dead);
-                return Err(Error::Failed(format!("{dead} has exited; its log is {}", log.display())));
+                let (log, last) = (self.processes.log(&dead), self.processes.last_line(&dead).unwrap_or_default());
+                return Err(Error::Failed(format!("{dead} has exited; its log is {}\n{last}", log.display())));
             }
             if Instant::now() > deadline {
                 let said = missing.join("; ");

@@ -3,7 +3,8 @@
 
 use std::{
     fs, io,
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr},
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -11,7 +12,10 @@ use keelstone_env::Env;
 use keelstone_lifecycle::config::POD_PIDS_DEFAULT;
 use serde::{Deserialize, Serialize};
 
-use super::network::{node_address, Network};
+use super::{
+    network::{node_address, Network},
+    ports,
+};
 
 /// Masters and workers of one machine's cluster are so many at the most.
 pub const WORKERS_MAX: usize = 50;
@@ -120,6 +124,8 @@ pub struct ClusterRequest {
     pub workers: usize,
     /// 0: any free port.
     pub port: u16,
+    /// Where free ports come from.
+    pub free_ports: Range<u16>,
     pub runtime: String,
     pub timings: Timings,
     /// The number of the network of its own that it gets.
@@ -156,45 +162,34 @@ impl ClusterSpec {
         Env::os().disk().write_atomically(&Self::file(dir), &serde_json::to_vec_pretty(self)?)
     }
 
-    /// Plans a new cluster on free ports.
+    /// Plans a new cluster.
     pub fn plan(request: &ClusterRequest) -> io::Result<Self> {
-        let mut ports = Ports::default();
-        let balancer_port = ports.free(LOCALHOST, request.port)?;
+        let mut unused = request.free_ports.clone().filter(|port| *port != request.port);
+        let mut free = || unused.next().ok_or_else(|| io::Error::other("too few ports were reserved"));
+        let balancer_port = match request.port {
+            0 => free()?,
+            asked => ports::check(LOCALHOST, asked).map(|()| asked)?,
+        };
         let (mut masters, mut workers) = (Vec::new(), Vec::new());
         for i in 1..=u8::try_from(request.masters).map_err(io::Error::other)? {
-            let name = format!("m{i}");
-            masters.push(match request.network {
-                Some(number) => MasterSpec {
-                    name,
-                    address: node_address(number, MASTERS_AFTER + i).into(),
-                    api_port: ports.usual(i, API_PORT)?,
-                    store_client_port: ports.usual(i, STORE_CLIENT_PORT)?,
-                    store_peer_port: ports.usual(i, STORE_PEER_PORT)?,
-                },
-                None => MasterSpec {
-                    name,
-                    address: LOCALHOST,
-                    api_port: ports.free(LOCALHOST, 0)?,
-                    store_client_port: ports.free(LOCALHOST, 0)?,
-                    store_peer_port: ports.free(LOCALHOST, 0)?,
-                },
+            let address = request.network.map(|number| node_address(number, MASTERS_AFTER + i).into());
+            let mut port =
+                |usual| if address.is_some() && is_free_on_new_addresses(usual) { Ok(usual) } else { free() };
+            masters.push(MasterSpec {
+                name: format!("m{i}"),
+                address: address.unwrap_or(LOCALHOST),
+                api_port: port(API_PORT)?,
+                store_client_port: port(STORE_CLIENT_PORT)?,
+                store_peer_port: port(STORE_PEER_PORT)?,
             });
         }
+        let agent_port = if request.network.is_some() { AGENT_PORT } else { free()? };
         for i in 1..=u8::try_from(request.workers).map_err(io::Error::other)? {
-            let name = format!("w{i}");
-            workers.push(match request.network {
-                Some(number) => WorkerSpec {
-                    name,
-                    address: node_address(number, WORKERS_AFTER + i).into(),
-                    agent_port: AGENT_PORT,
-                    pod_cidr: format!("10.{number}.{i}.0/24"),
-                },
-                None => {
-                    let address = Ipv4Addr::new(127, 0, 10, 10 + i).into();
-                    let agent_port = ports.free(address, 0)?;
-                    WorkerSpec { name, address, agent_port, pod_cidr: format!("10.88.{}.0/24", 10 + i) }
-                }
-            });
+            let (address, pod_cidr) = match request.network {
+                Some(number) => (node_address(number, WORKERS_AFTER + i), format!("10.{number}.{i}.0/24")),
+                None => (Ipv4Addr::new(127, 0, 10, 10 + i), format!("10.88.{}.0/24", 10 + i)),
+            };
+            workers.push(WorkerSpec { name: format!("w{i}"), address: address.into(), agent_port, pod_cidr });
         }
         Ok(Self {
             version: VERSION,
@@ -210,6 +205,12 @@ impl ClusterSpec {
             keeps_history: true,
             has_user_namespace: false,
         })
+    }
+
+    /// The ports of all processes, on whichever address.
+    pub fn ports(&self) -> impl Iterator<Item = u16> + '_ {
+        let masters = self.masters.iter().flat_map(|m| [m.api_port, m.store_client_port, m.store_peer_port]);
+        masters.chain(self.workers.iter().map(|w| w.agent_port)).chain([self.balancer_port])
     }
 
     pub fn api_addresses(&self) -> Vec<String> {
@@ -228,43 +229,36 @@ impl ClusterSpec {
     }
 }
 
-/// Ports that were found free, held together so that none is given out twice.
-#[derive(Default)]
-struct Ports(Vec<TcpListener>);
+/// A port is free on an address that does not exist yet unless a server listens on all addresses of the machine. An
+/// unused loopback address shows that.
+fn is_free_on_new_addresses(port: u16) -> bool {
+    ports::check(Ipv4Addr::new(127, 0, 87, 1).into(), port).is_ok()
+}
 
-impl Ports {
-    /// `port`, or any one for 0.
-    fn free(&mut self, address: IpAddr, port: u16) -> io::Result<u16> {
-        let listener = TcpListener::bind(SocketAddr::new(address, port))?;
-        let port = listener.local_addr()?.port();
-        self.0.push(listener);
-        Ok(port)
-    }
-
-    /// The usual port of the `i`th master, whose address is still to be made: free unless somebody listens on all
-    /// addresses of the machine, which a loopback address that nobody has shows.
-    fn usual(&mut self, i: u8, port: u16) -> io::Result<u16> {
-        let nobodys = IpAddr::V4(Ipv4Addr::new(127, 0, 87, i));
-        self.free(nobodys, port).or_else(|_| self.free(nobodys, 0))
+#[cfg(test)]
+impl ClusterSpec {
+    /// A plan whose ports are not reserved.
+    pub fn example(masters: usize, workers: usize, network: Option<u8>) -> Self {
+        let (free_ports, runtime, timings) = (ports::blocks().next().unwrap(), "cri".into(), Timings::FAST);
+        Self::plan(&ClusterRequest { masters, workers, port: 0, free_ports, runtime, timings, network }).unwrap()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use keelstone_lifecycle::plan::MASTERS_MAX;
+
     use super::*;
 
-    fn request(network: Option<u8>) -> ClusterRequest {
-        ClusterRequest { masters: 7, workers: 5, port: 0, runtime: "hollow".into(), timings: Timings::FAST, network }
-    }
-
     #[test]
-    fn no_port_is_given_out_twice() {
+    fn the_largest_cluster_fits_a_block_and_has_no_port_twice() {
         for network in [None, Some(142)] {
-            let spec = ClusterSpec::plan(&request(network)).unwrap();
+            let spec = ClusterSpec::example(MASTERS_MAX, WORKERS_MAX, network);
             let mut ports = vec![(spec.host, spec.balancer_port)];
             for m in &spec.masters {
                 ports.extend([m.api_port, m.store_client_port, m.store_peer_port].map(|port| (m.address, port)));
             }
+            ports.extend(spec.workers.iter().map(|w| (w.address, w.agent_port)));
             let count = ports.len();
             ports.sort_unstable();
             ports.dedup();
@@ -287,7 +281,7 @@ mod tests {
     #[test]
     fn a_later_version_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let mut spec = ClusterSpec::plan(&request(None)).unwrap();
+        let mut spec = ClusterSpec::example(1, 1, None);
         spec.version = VERSION + 1;
         spec.save(dir.path()).unwrap();
         assert!(ClusterSpec::load(dir.path()).unwrap_err().to_string().contains("format version 3; expected 1 to 2"));

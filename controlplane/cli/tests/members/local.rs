@@ -1,6 +1,11 @@
 //! The life of a local cluster: changed flags, logs, the list of clusters, and deletion.
 
-use std::{fs, net::TcpStream, path::Path, process::Command};
+use std::{
+    fs,
+    net::{TcpListener, TcpStream},
+    path::Path,
+    process::Command,
+};
 
 use tempfile::TempDir;
 
@@ -68,6 +73,19 @@ fn a_cluster_is_found_changed_and_deleted_also_without_its_directory() {
     fs::remove_file(dir.join("notes")).unwrap();
     home.prints("delete DIR", 0, "deleted");
     assert!(!dir.exists());
+}
+
+#[test]
+fn the_kernel_does_not_hand_out_the_ports_of_a_cluster_and_a_used_one_is_reported() {
+    let home = Home(TempDir::new().unwrap());
+    home.prints("up --dir DIR --masters 1 --workers 0 --port 0 --runtime hollow --no-wait", 0, "started m1");
+    home.prints("kill --dir DIR m1", 0, "m1");
+    let spec = fs::read(home.0.path().join("my cluster/cluster.json")).unwrap();
+    let port = serde_json::from_slice::<serde_json::Value>(&spec).unwrap()["masters"][0]["api_port"].take();
+    assert!(port.as_u64() > Some(60_999), "Linux can give port {port} to any socket");
+
+    let _other = TcpListener::bind(format!("127.0.0.1:{port}")).unwrap();
+    home.prints("up --dir DIR", 1, &format!("cannot listen on 127.0.0.1:{port}: Address already in use"));
 }
 
 #[test]

@@ -242,7 +242,6 @@ mod tests {
     use clap::Parser;
 
     use super::{super::rules::filters, *};
-    use crate::spec::{ClusterRequest, Timings};
 
     #[derive(Parser)]
     #[command(no_binary_name = true)]
@@ -252,8 +251,7 @@ mod tests {
     }
 
     fn spec(network: Option<u8>) -> ClusterSpec {
-        let (runtime, timings) = ("cri".into(), Timings::FAST);
-        ClusterSpec::plan(&ClusterRequest { masters: 3, workers: 2, port: 0, runtime, timings, network }).unwrap()
+        ClusterSpec::example(3, 2, network)
     }
 
     fn after(commands: &str, spec: &ClusterSpec) -> Result<Vec<Fault>, String> {
