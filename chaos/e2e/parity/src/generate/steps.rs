@@ -165,12 +165,16 @@ impl<'a> Steps<'a> {
     }
 
     fn url(&self) -> String {
-        format!("{}/{}", self.collection(), self.name)
+        self.url_of(&self.name)
+    }
+
+    fn url_of(&self, name: &str) -> String {
+        format!("{}/{name}", self.collection())
     }
 
     /// The URLs of all objects that the program has written.
     fn urls(&self) -> impl Iterator<Item = String> + '_ {
-        self.last.keys().map(|name| format!("{}/{name}", self.collection()))
+        self.last.keys().map(|name| self.url_of(name))
     }
 
     fn pick<T: Copy + Default>(&mut self, choices: &[T]) -> T {

@@ -22,8 +22,7 @@ impl Mismatch<'_> {
     /// Kubernetes does not look at a CRD again if it asks for the names that it has.
     pub(super) fn ends_name_conflict(&self) -> bool {
         let is_accepted = |condition: &Value| condition["type"] == "NamesAccepted" && condition["status"] == "True";
-        let has_names =
-            |one: &Value| one["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_accepted));
+        let has_names = |one: &Value| items(&one["status"]["conditions"]).any(is_accepted);
         has_names(self.ours) && !has_names(self.theirs) && self.is_only_in(&["/body/status/conditions/0/"])
     }
 
@@ -121,8 +120,7 @@ impl Mismatch<'_> {
                     || text(&cause["message"]).ends_with("self == oldSelf")
             })
         };
-        self.step.title.starts_with("apply")
-            && self.theirs["details"]["causes"].as_array().is_some_and(|all| all.iter().any(counts_it))
+        self.step.title.starts_with("apply") && items(&self.theirs["details"]["causes"]).any(counts_it)
     }
 
     pub(super) fn returns_pruned_field(&self) -> bool {
@@ -155,7 +153,9 @@ impl Mismatch<'_> {
 
     pub(super) fn keeps_item_without_key(&self) -> bool {
         // Kubernetes skips the CEL rules of such an object, which may refuse the update here.
-        let skips_rules = self.codes.0 == 422 && text(&self.theirs["message"]).contains("rules were not checked");
+        let skips_rules = self.codes.0 == 422
+            && text(&self.theirs["message"]).contains("rules were not checked")
+            && all_causes(self.ours, |cause| text(&cause["message"]).contains(" rule: "));
         let object = if skips_rules { self.before } else { self.ours };
         let is_kept = |cause: &Value| {
             let Some((item, _)) = text(&cause["field"]).rsplit_once(']') else { return cause["field"] == "<nil>" };

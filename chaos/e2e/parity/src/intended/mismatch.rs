@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{codec, constants::UPDATE_MANAGERS_MAX, meta};
-use serde_json::{json, Value};
+use serde_json::{json, Map, Value};
 
 use super::ADDED_HOSTS;
 use crate::{
@@ -113,7 +113,7 @@ impl Mismatch<'_> {
 
     /// In Kubernetes, the map disappears with its last entry, and its managers lose it.
     pub(super) fn keeps_owner_of_annotations(&self) -> bool {
-        self.has_only_added_hosts() && self.is_only_in(&[OWNERS])
+        self.has_only_added_hosts() && self.is_only_in(&[OWNERS]) && self.has_same_owners_except("f:annotations")
     }
 
     pub(super) fn hides_traffic_policy(&self) -> bool {
@@ -177,8 +177,7 @@ impl Mismatch<'_> {
             && self.is_only_in(&["/body/metadata/resourceVersion"])
     }
 
-    /// In Kubernetes the field has an owner and changes the spec, and a changed template gets its warnings again. The
-    /// owners of this one write are not compared: the field's parents and its manager's entry may also be missing.
+    /// In Kubernetes the field has an owner and changes the spec, and a changed template gets its warnings again.
     pub(super) fn keeps_empty_lifecycle(&self) -> bool {
         let of_template = "/body/metadata/annotations/deprecated.daemonset.template.generation";
         // The annotation holds its number as text.
@@ -190,6 +189,7 @@ impl Mismatch<'_> {
         let is_repeated = |one: &Difference| lacks_only_warnings(one) && self.differences.iter().any(is_counted);
         [&self.step.body, self.theirs].into_iter().any(has_empty_lifecycle)
             && self.differences.iter().all(|one| one.at.starts_with(OWNERS) || is_counted(one) || is_repeated(one))
+            && self.has_same_owners_except("f:lifecycle")
     }
 
     pub(super) fn refuses_empty_lifecycle(&self) -> bool {
@@ -442,6 +442,20 @@ impl Mismatch<'_> {
         }
     }
 
+    /// Whether each manager owns the same paths on both sides, apart from those through `field`. The parents of that
+    /// field and a manager's whole entry may be missing, so the two lists cannot be compared item by item.
+    fn has_same_owners_except(&self, field: &str) -> bool {
+        let owned = |entry: &Value| {
+            let owner = ["manager", "operation", "subresource", "apiVersion"].map(|key| entry[key].to_string());
+            let is_leaf = |at: &String| entry["fieldsV1"].pointer(at) == Some(&json!({}));
+            let paths = pointers(&entry["fieldsV1"]).into_iter().filter(is_leaf);
+            let others = paths.filter(|at| at.split('/').all(|part| part != field));
+            others.map(|at| (owner.clone(), at.trim_end_matches("/.").to_owned())).collect::<Vec<_>>()
+        };
+        let all = |object| meta::managed_fields(object).iter().flat_map(owned).collect::<BTreeSet<_>>();
+        all(self.ours) == all(self.theirs)
+    }
+
     /// Whether our write has succeeded, or only the storage has refused it. Kubernetes may not get that far.
     fn is_valid_for_us(&self) -> bool {
         self.codes.0 < 300
@@ -475,7 +489,10 @@ pub(super) fn all_causes(status: &Value, is_such: impl Fn(&Value) -> bool) -> bo
 }
 
 pub(super) fn has_empty_lifecycle(object: &Value) -> bool {
-    object.to_string().contains(r#""lifecycle":{}"#)
+    let is_empty = |value: &Value| value.as_object().is_some_and(Map::is_empty);
+    let mut fields = object.as_object().into_iter().flatten();
+    items(object).any(has_empty_lifecycle)
+        || fields.any(|(name, value)| name == "lifecycle" && is_empty(value) || has_empty_lifecycle(value))
 }
 
 fn lacks_only_warnings(one: &Difference) -> bool {
@@ -491,17 +508,14 @@ pub(super) fn pointer_to(field: &str) -> String {
 
 /// True for an object with two ports of one number, and for a refusal because of duplicate ports.
 fn has_port_twice(answer: &Value) -> bool {
-    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let is_duplicate = |cause: &Value| {
         cause["reason"] == "FieldValueDuplicate" && cause["field"].as_str().is_some_and(|at| at.contains(".ports["))
     };
     let repeats = |pointer: &String| {
-        let ports = answer.pointer(pointer).map(items).unwrap_or_default();
-        let numbers: BTreeSet<_> =
-            ports.iter().map(|one| one["port"].as_u64().or(one["containerPort"].as_u64())).collect();
-        numbers.len() < ports.len()
+        let (mut ports, mut seen) = (answer.pointer(pointer).into_iter().flat_map(items), BTreeSet::new());
+        ports.any(|one| !seen.insert(one["port"].as_u64().or(one["containerPort"].as_u64())))
     };
-    items(&answer["details"]["causes"]).iter().any(is_duplicate)
+    items(&answer["details"]["causes"]).any(is_duplicate)
         || pointers(answer).iter().filter(|pointer| pointer.ends_with("/ports")).any(repeats)
 }
 

@@ -286,12 +286,14 @@ fn the_apply_that_deletes_an_object_may_return_only_empty_embedded_metadata() {
 
 #[test]
 fn the_added_hosts_keep_an_owner_of_the_annotations_only_if_they_are_alone() {
-    let is_excused = |annotation: &str| {
-        let with = |annotations: Value, fields: Value| json!({"metadata": {"annotations": annotations, "managedFields": [{"fieldsV1": {"f:metadata": fields}}]}});
-        let ours = with(json!({super::ADDED_HOSTS: "a", annotation: "a"}), json!({"f:annotations": {}}));
-        is_intended("JSON patch", &Value::Null, &ours, &with(json!({annotation: "a"}), json!({})))
+    let is_excused = |(annotation, field): (&str, &str)| {
+        let with = |annotations: Value, owners| json!({"metadata": {"name": "a", "annotations": annotations, "managedFields": owners}});
+        let owners = json!([{"fieldsV1": {"f:metadata": {field: {}}}}]);
+        let ours = with(json!({super::ADDED_HOSTS: "a", annotation: "a"}), owners);
+        is_intended("JSON patch", &Value::Null, &ours, &with(json!({annotation: "a"}), json!([])))
     };
-    assert!(is_excused(super::ADDED_HOSTS) && !is_excused("note"));
+    let cases = [(super::ADDED_HOSTS, "f:annotations"), (super::ADDED_HOSTS, "f:labels"), ("note", "f:annotations")];
+    assert_eq!(cases.map(is_excused), [true, false, false]);
 }
 
 #[test]
@@ -321,8 +323,9 @@ fn an_item_without_a_key_is_excused_only_if_it_was_stored() {
     let theirs = refusal("spec.b[0].name", "spec.b[0].name: Required value, some validation rules were not checked");
     let is_excused = |before, sent, ours| is_intended_from(before, &[], &step("apply", sent), ours, &theirs);
     assert!(is_excused(&keyless, &keyed, &keyless) && !is_excused(&keyed, &keyless, &keyless));
-    let by_rule = refusal("spec.f", "failed rule");
+    let by_rule = invalid("spec.f", "failed rule: self == oldSelf");
     assert!(is_excused(&keyless, &keyed, &by_rule) && !is_excused(&keyed, &keyed, &by_rule));
+    assert!(!is_excused(&keyless, &keyed, &invalid("spec.f", "should be less than or equal to 1")));
 }
 
 #[test]
@@ -376,13 +379,16 @@ fn an_item_without_its_key_is_excused_only_if_a_json_patch_leaves_it_alone() {
 }
 
 #[test]
-fn an_empty_lifecycle_explains_other_owners_but_no_other_value() {
-    let is_excused = |(container, image): (Value, &str)| {
-        let with = |image, fields| json!({"metadata": {"managedFields": [{"fieldsV1": fields}]}, "image": image});
-        is_intended("update", &container, &with("a", json!({})), &with(image, json!({"f:spec": {}})))
+fn an_empty_lifecycle_explains_only_its_own_owners() {
+    let with = |image, owners: Value| json!({"metadata": {"name": "a", "managedFields": owners}, "image": image});
+    let is_excused = |container: Value, image, fields: Value| {
+        let theirs = with(image, json!([{"manager": "one", "fieldsV1": {"f:containers": {"a": fields}}}]));
+        is_intended("update", &json!([container]), &with("a", json!([])), &theirs)
     };
-    let cases = [(json!({"lifecycle": {}}), "a"), (json!({"lifecycle": {}}), "b"), (json!({}), "a")];
-    assert_eq!(cases.map(is_excused), [true, false, false]);
+    let (empty, owned) = (json!({"lifecycle": {}}), json!({"f:lifecycle": {}}));
+    assert!(is_excused(empty.clone(), "a", owned.clone()));
+    assert!(!is_excused(empty.clone(), "a", json!({"f:lifecycle": {}, "f:image": {}})));
+    assert!(!is_excused(empty, "b", owned.clone()) && !is_excused(json!({}), "a", owned));
 }
 
 #[test]
