@@ -25,12 +25,7 @@ static COLUMNS: &[Column] = &[
 
 /// ControllerRevision, apps/v1: a state that a StatefulSet or DaemonSet had.
 pub static CONTROLLER_REVISIONS: Kind = Kind {
-    // Nulls and empty values count, because the data is a patch.
-    check_update: |new, old, causes| {
-        if new["data"] != old["data"] {
-            check::invalid(causes, "data", &new["data"], "field is immutable");
-        }
-    },
+    fixed: &["data"],
     check,
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         vec![columns::name(object), controller(object), columns::count(object, "revision"), columns::age(object, now)]
