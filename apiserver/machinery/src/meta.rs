@@ -235,17 +235,9 @@ pub fn now_rfc3339(now: SystemTime) -> String {
 
 /// As `now_rfc3339`, from seconds since 1970.
 pub fn rfc3339_from_unix(seconds: i64) -> String {
-    let when = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let (date, clock) = (when.date(), when.time());
-    format!(
-        "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z",
-        date.year(),
-        u8::from(date.month()),
-        date.day(),
-        clock.hour(),
-        clock.minute(),
-        clock.second()
-    )
+    let text = OffsetDateTime::from_unix_timestamp(seconds).ok().and_then(|when| when.format(&Rfc3339).ok());
+    // RFC 3339 only has the years 0 to 9999.
+    text.unwrap_or_else(|| "1970-01-01T00:00:00Z".into())
 }
 
 /// Microseconds in UTC, as the API writes `MicroTime`: `2026-01-02T03:04:05.000006Z`.

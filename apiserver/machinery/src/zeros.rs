@@ -63,16 +63,20 @@ fn write_as_go(facts: &Facts, shape: &Shape, value: &mut Value) {
     match (shape, value) {
         (Shape::Struct(id), Value::Object(map)) => {
             let ty = facts.get(*id);
-            map.retain(|name, value| !ty.fields.get(name).is_some_and(|field| is_unset(field, value)));
+            map.retain(|name, value| {
+                let Some(field) = ty.fields.get(name) else { return true };
+                let is_set = !is_unset(field, value);
+                write_as_go(facts, &field.shape, value);
+                is_set
+            });
             for (name, field) in &ty.fields {
                 let is_shown =
                     || matches!(field.shape, Shape::Time | Shape::MicroTime) && ty.times_shown.contains(name);
-                if let Some(zero) = always_written(field).or_else(|| is_shown().then_some(Value::Null)) {
-                    map.entry(name).or_insert(zero);
+                let zero = always_written(field).or_else(|| is_shown().then_some(Value::Null));
+                if let Some(mut zero) = zero.filter(|_| !map.contains_key(name)) {
+                    write_as_go(facts, &field.shape, &mut zero);
+                    map.insert(name.clone(), zero);
                 }
-            }
-            for (name, value) in map {
-                ty.fields.get(name).into_iter().for_each(|field| write_as_go(facts, &field.shape, value));
             }
         }
         (Shape::List(inner) | Shape::NamedList(inner), Value::Array(list)) => {

@@ -140,7 +140,7 @@ impl ResourceStore {
         if namespace.is_empty() {
             return Err(ApiStatus::bad_request("Namespace parameter required."));
         }
-        Ok(format!("{}{name}", self.prefix(namespace)?))
+        Ok(self.prefix(namespace)? + name)
     }
 
     fn prefix(&self, namespace: &str) -> ApiResult<String> {
@@ -152,7 +152,7 @@ impl ResourceStore {
             let text = format!("Namespace parameter invalid: {namespace:?}: {}", wrong.join(";"));
             return Err(ApiStatus::bad_request(text));
         }
-        Ok(format!("{namespace}/"))
+        Ok([namespace, "/"].concat())
     }
 
     pub(crate) fn context(&self, request: &WriteRequest) -> WriteContext {

@@ -320,23 +320,17 @@ impl Update for Step<'_> {
 
 /// True if the two differ in nothing but the times within managedFields, and empty values in the status.
 fn is_idle(schema: &Schema, new: &Value, old: &Value) -> bool {
-    let (Some(new_fields), Some(old_fields)) = (new.as_object(), old.as_object()) else { return false };
-    let keys = new_fields.keys().chain(old_fields.keys().filter(|key| !new_fields.contains_key(*key)));
-    let mut plain = keys.filter(|key| !matches!(key.as_str(), "metadata" | "status"));
-    let timeless = |v: &Value| {
-        let mut metadata = v["metadata"].clone();
-        meta_timeless(&mut metadata);
-        metadata
-    };
-    plain.all(|key| new.get(key) == old.get(key))
+    let (new_entries, old_entries) = (meta::managed_fields(new), meta::managed_fields(old));
+    is_same_except(new, old, &["metadata", "status"])
+        && is_same_except(&new["metadata"], &old["metadata"], &["managedFields"])
         && zeros::has_same_status(schema, new, old)
-        && timeless(new) == timeless(old)
+        && new_entries.len() == old_entries.len()
+        && new_entries.iter().zip(old_entries).all(|(new, old)| is_same_except(new, old, &["time"]))
 }
 
-fn meta_timeless(metadata: &mut Value) {
-    for entry in metadata.get_mut("managedFields").and_then(Value::as_array_mut).into_iter().flatten() {
-        if let Some(entry) = entry.as_object_mut() {
-            entry.remove("time");
-        }
-    }
+/// False unless both are maps.
+fn is_same_except(new: &Value, old: &Value, ignored: &[&str]) -> bool {
+    let (Some(new), Some(old)) = (new.as_object(), old.as_object()) else { return false };
+    let is_compared = |(name, _): &(&String, &Value)| !ignored.contains(&name.as_str());
+    new.iter().filter(is_compared).eq(old.iter().filter(is_compared))
 }

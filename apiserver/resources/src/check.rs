@@ -13,6 +13,18 @@ use crate::json::{entries, items, text};
 /// The path of an error that concerns the whole object.
 pub const WHOLE: &str = "[]";
 
+/// Extends a path that is written out.
+pub trait Child {
+    /// `format!` takes several times as long, and a valid pod has a hundred paths.
+    fn child(&self, field: &str) -> String;
+}
+
+impl Child for str {
+    fn child(&self, field: &str) -> String {
+        [self, ".", field].concat()
+    }
+}
+
 pub fn required(causes: &mut Causes, path: &str, detail: &str) {
     causes.required(&Path::from(path), detail);
 }

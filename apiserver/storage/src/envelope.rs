@@ -109,8 +109,7 @@ pub fn encode(object: &Value) -> Bytes {
     let mut out = Vec::with_capacity(OBJECT_BYTES_USUAL);
     out.extend_from_slice(MAGIC);
     out.push(VERSION_JSON);
-    // Writing a `Value` into memory cannot fail.
-    let _ = serde_json::to_writer(&mut out, object);
+    crate::json::write(object, &mut out);
     Bytes::from(out)
 }
 

@@ -21,6 +21,7 @@ mod etcd;
 mod etcd_list;
 mod etcd_watch;
 mod fence;
+mod json;
 mod lease_pool;
 mod object;
 mod own_writes;

@@ -273,9 +273,8 @@ impl fmt::Debug for StoredObject {
 }
 
 fn encode(value: &Value) -> Bytes {
-    // A `Value` has string keys only and no non-finite numbers, so encoding cannot fail.
     let mut json = Vec::with_capacity(OBJECT_BYTES_USUAL);
-    let _ = serde_json::to_writer(&mut json, value);
+    crate::json::write(value, &mut json);
     // It may be kept for long.
     json.shrink_to_fit();
     Bytes::from(json)

@@ -6,7 +6,6 @@ use keelstone_machinery::{
     gvk::GroupResource,
     status::{ApiResult, ApiStatus, Cause},
 };
-use serde_json::Value;
 
 use super::Request;
 use crate::{Listed, Lister};
@@ -32,7 +31,7 @@ pub(super) async fn check_create(request: &Request, lister: &Arc<dyn Lister>) ->
         let namespaces = GroupResource { group: String::new(), resource: "namespaces".into() };
         return Err(ApiStatus::not_found(&namespaces, namespace));
     };
-    if found.pointer("/status/phase").and_then(Value::as_str) != Some("Terminating") {
+    if found["status"]["phase"] != "Terminating" {
         return Ok(());
     }
     let text = format!("unable to create new content in namespace {namespace} because it is being terminated");

@@ -1,6 +1,6 @@
 use std::{iter::once, slice, sync::Arc};
 
-use keelstone_machinery::meta;
+use keelstone_machinery::{field::quoted, meta};
 use serde_json::Value;
 
 use super::{
@@ -146,7 +146,8 @@ fn describe_binding(binding: &Value, namespace: &str, role_ref: &Value, subject:
             let own = Some(text(subject, "namespace")).filter(|own| !own.is_empty());
             format!("{kind} \"{}/{}\"", text(subject, "name"), own.unwrap_or(namespace))
         }
-        kind => format!("{kind} {:?}", text(subject, "name")),
+        kind => [kind, " ", &quoted(text(subject, "name"))].concat(),
     };
-    format!("{kind} {name:?} of {} {:?} to {subject}", text(role_ref, "kind"), text(role_ref, "name"))
+    let role = quoted(text(role_ref, "name"));
+    [kind, &quoted(&name), "of", text(role_ref, "kind"), &role, "to", &subject].join(" ")
 }

@@ -1,7 +1,5 @@
 //! The fields that differ between two states of an object.
 
-use std::collections::BTreeSet;
-
 use serde_json::{Map, Value};
 
 use super::fields::{Element, FieldSet};
@@ -60,13 +58,16 @@ fn between(node: Node, old: Option<&Value>, new: Option<&Value>) -> Comparison {
         let below = between(node.entry(name), old_fields.get(name), new_fields.get(name));
         out.attach(|| Element::Field(name.clone()), below);
     }
-    let [old_items, new_items] = sides.map(|side| side.map(|value| node.items(value)).unwrap_or_default());
-    for element in old_items.keys().chain(new_items.keys()).collect::<BTreeSet<_>>() {
-        let [old, new] = [&old_items, &new_items].map(|items| items.get(element).map_or(&[][..], Vec::as_slice));
-        out.attach(|| element.clone(), between_items(node.item(), old, new));
+    let mut has_parts = !(old_fields.is_empty() && new_fields.is_empty());
+    if node.is_list() {
+        let [old_items, new_items] = sides.map(|side| side.map(|value| node.items(value)).unwrap_or_default());
+        for element in old_items.keys().chain(new_items.keys().filter(|element| !old_items.contains_key(element))) {
+            let [old, new] = [&old_items, &new_items].map(|items| items.get(element).map_or(&[][..], Vec::as_slice));
+            out.attach(|| element.clone(), between_items(node.item(), old, new));
+            has_parts = true;
+        }
     }
     // A map or list that gains or loses parts is not modified itself, unless it was or becomes something else.
-    let has_parts = old_fields.len() + new_fields.len() + old_items.len() + new_items.len() > 0;
     let is_container = |value: &Value| value.is_null() || node.has_parts(value);
     match (old, new) {
         (_, None) => out.removed.member = true,

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::annotations::{CONTAINER_SECCOMP, POD_SECCOMP};
 use super::{app_armor, containers, overlaps};
+use crate::check::Child;
 use crate::json::{at, entries, has, int, is_empty, items, text};
 use crate::warnings::{fractional, ip, node_label, node_selector_term};
 
@@ -91,8 +92,9 @@ fn of_spec(spec: &Value, path: &str, out: &mut Vec<String>) {
         // One name is written otherwise in the texts.
         let shown = |kind: &&str| if *kind == "storageos" { "storageOS".to_owned() } else { (*kind).to_owned() };
         out.extend(old.map(|(kind, why)| format!("{path}.{}: {why}", shown(kind))));
-        let claim = at(volume, "ephemeral.volumeClaimTemplate.spec");
-        crate::warnings::claim(claim, &format!("{path}.ephemeral.volumeClaimTemplate.spec"), out);
+        if let claim @ Value::Object(_) = at(volume, "ephemeral.volumeClaimTemplate.spec") {
+            crate::warnings::claim(claim, &format!("{path}.ephemeral.volumeClaimTemplate.spec"), out);
+        }
         overlaps::of(volume, out);
     }
     for (list, key) in [("hostAliases", "ip"), ("imagePullSecrets", "name")] {
@@ -136,13 +138,8 @@ fn of_annotations(pod: &Value, base: &str, out: &mut Vec<String>) {
             out.push(format!("{base}metadata.annotations[{key}]: {FIELD_INSTEAD}"));
         }
         for amount in ["memory", "ephemeral-storage"] {
-            for list in ["limits", "requests"] {
-                fractional(
-                    at(container, &format!("resources.{list}")),
-                    &format!("{path}.resources.{list}"),
-                    &[amount],
-                    out,
-                );
+            for list in ["resources.limits", "resources.requests"] {
+                fractional(at(container, list), &path.child(list), &[amount], out);
             }
         }
         of_variables(container, &path, out);

@@ -59,7 +59,7 @@ impl Policy {
 
 /// One of our labels.
 pub(super) fn label<'a>(namespace: &'a Value, name: &str) -> Option<&'a str> {
-    meta::label(namespace, &format!("{PREFIX}{name}"))
+    meta::label(namespace, &[PREFIX, name].concat())
 }
 
 struct Labels<'a> {
@@ -75,7 +75,7 @@ impl Labels<'_> {
         if let Some(level) = level {
             standard.level = level.unwrap_or(wrong);
         }
-        let of_version = format!("{mode}-version");
+        let of_version = [mode, "-version"].concat();
         if let Some(text) = label(self.namespace, &of_version) {
             standard.version = self.checked(&of_version, text, Version::parse(text)).unwrap_or(Version::Latest);
         }

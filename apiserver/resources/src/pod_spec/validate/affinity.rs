@@ -3,7 +3,7 @@
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, has, int, is_empty, items, text};
 use crate::pod_spec::label_keys;
 
@@ -12,11 +12,11 @@ const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 pub fn check(affinity: &Value, path: &str, causes: &mut Causes) {
     if has(affinity, "nodeAffinity") {
-        node(at(affinity, "nodeAffinity"), &format!("{path}.nodeAffinity"), causes);
+        node(at(affinity, "nodeAffinity"), &path.child("nodeAffinity"), causes);
     }
     for kind in ["podAffinity", "podAntiAffinity"] {
         if has(affinity, kind) {
-            pods(at(affinity, kind), &format!("{path}.{kind}"), causes);
+            pods(at(affinity, kind), &path.child(kind), causes);
         }
     }
 }
@@ -28,13 +28,13 @@ fn node(affinity: &Value, path: &str, causes: &mut Causes) {
     for (index, preferred) in items(affinity, PREFERRED).iter().enumerate() {
         let path = format!("{path}.{PREFERRED}[{index}]");
         weight(preferred, &path, causes);
-        node_term(at(preferred, "preference"), &format!("{path}.preference"), causes);
+        node_term(at(preferred, "preference"), &path.child("preference"), causes);
     }
 }
 
 /// The rules of a selector of nodes, which also volumes have.
 pub fn node_selector(selector: &Value, path: &str, causes: &mut Causes) {
-    let path = format!("{path}.nodeSelectorTerms");
+    let path = path.child("nodeSelectorTerms");
     let terms = items(selector, "nodeSelectorTerms");
     if terms.is_empty() {
         check::required(causes, &path, "must have at least one node selector term");
@@ -54,7 +54,7 @@ pub fn node_selector(selector: &Value, path: &str, causes: &mut Causes) {
 fn weight(preferred: &Value, path: &str, causes: &mut Causes) {
     let weight = int(preferred, "weight").unwrap_or(0);
     if !(1..=100).contains(&weight) {
-        check::invalid(causes, &format!("{path}.weight"), &weight.into(), "must be in the range 1-100");
+        check::invalid(causes, &path.child("weight"), &weight.into(), "must be in the range 1-100");
     }
 }
 
@@ -67,13 +67,13 @@ fn node_term(term: &Value, path: &str, causes: &mut Causes) {
         let (key, operator, values) = (text(field, "key"), text(field, "operator"), items(field, "values"));
         if !["In", "NotIn"].contains(&operator) {
             let detail = "not a valid selector operator";
-            check::invalid(causes, &format!("{path}.operator"), &operator.into(), detail);
+            check::invalid(causes, &path.child("operator"), &operator.into(), detail);
         } else if values.len() != 1 {
             let detail = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector";
-            check::required(causes, &format!("{path}.values"), detail);
+            check::required(causes, &path.child("values"), detail);
         }
         if key != "metadata.name" {
-            check::invalid(causes, &format!("{path}.key"), &key.into(), "not a valid field selector key");
+            check::invalid(causes, &path.child("key"), &key.into(), "not a valid field selector key");
             continue;
         }
         for (index, value) in values.iter().enumerate() {
@@ -84,7 +84,7 @@ fn node_term(term: &Value, path: &str, causes: &mut Causes) {
 
 fn node_expression(expression: &Value, path: &str, causes: &mut Causes) {
     let values = items(expression, "values");
-    let values_path = format!("{path}.values");
+    let values_path = path.child("values");
     match text(expression, "operator") {
         "In" | "NotIn" if values.is_empty() => {
             check::required(causes, &values_path, "must be specified when `operator` is 'In' or 'NotIn'");
@@ -98,9 +98,9 @@ fn node_expression(expression: &Value, path: &str, causes: &mut Causes) {
             check::required(causes, &values_path, detail);
         }
         "In" | "NotIn" | "Exists" | "DoesNotExist" | "Gt" | "Lt" => {}
-        other => check::invalid(causes, &format!("{path}.operator"), &other.into(), "not a valid selector operator"),
+        other => check::invalid(causes, &path.child("operator"), &other.into(), "not a valid selector operator"),
     }
-    check::qualified_name(causes, &format!("{path}.key"), text(expression, "key"));
+    check::qualified_name(causes, &path.child("key"), text(expression, "key"));
 }
 
 fn pods(affinity: &Value, path: &str, causes: &mut Causes) {
@@ -110,22 +110,22 @@ fn pods(affinity: &Value, path: &str, causes: &mut Causes) {
     for (index, preferred) in items(affinity, PREFERRED).iter().enumerate() {
         let path = format!("{path}.{PREFERRED}[{index}]");
         weight(preferred, &path, causes);
-        pod_term(at(preferred, "podAffinityTerm"), &format!("{path}.podAffinityTerm"), causes);
+        pod_term(at(preferred, "podAffinityTerm"), &path.child("podAffinityTerm"), causes);
     }
 }
 
 fn pod_term(term: &Value, path: &str, causes: &mut Causes) {
     label_keys::check(term, path, causes);
     for selector in ["labelSelector", "namespaceSelector"] {
-        check::label_selector(causes, &format!("{path}.{selector}"), at(term, selector));
+        check::label_selector(causes, &path.child(selector), at(term, selector));
     }
     for namespace in items(term, "namespaces") {
-        check::dns_label(causes, &format!("{path}.namespace"), namespace.as_str().unwrap_or(""));
+        check::dns_label(causes, &path.child("namespace"), namespace.as_str().unwrap_or(""));
     }
     if is_empty(term, "topologyKey") {
-        check::required(causes, &format!("{path}.topologyKey"), "can not be empty");
+        check::required(causes, &path.child("topologyKey"), "can not be empty");
     }
-    check::qualified_name(causes, &format!("{path}.topologyKey"), text(term, "topologyKey"));
+    check::qualified_name(causes, &path.child("topologyKey"), text(term, "topologyKey"));
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{has, items, text};
 use crate::pod_spec::containers;
 
@@ -15,19 +15,19 @@ pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
         check_claim(claim, &format!("{path}.resourceClaims[{index}]"), &mut names, causes);
     }
     for (path, container) in containers(spec, path) {
-        check_uses(container, &format!("{path}.resources.claims"), &names, causes);
+        check_uses(container, &path.child("resources.claims"), &names, causes);
     }
-    check_uses(spec, &format!("{path}.resources.claims"), &names, causes);
+    check_uses(spec, &path.child("resources.claims"), &names, causes);
 }
 
 fn check_claim<'a>(claim: &'a Value, path: &str, names: &mut BTreeSet<&'a str>, causes: &mut Causes) {
     let name = text(claim, "name");
     if name.is_empty() {
-        check::required(causes, &format!("{path}.name"), "");
+        check::required(causes, &path.child("name"), "");
     } else if names.insert(name) {
-        check::dns_label(causes, &format!("{path}.name"), name);
+        check::dns_label(causes, &path.child("name"), name);
     } else {
-        check::duplicate(causes, &format!("{path}.name"), name);
+        check::duplicate(causes, &path.child("name"), name);
     }
     let sources = ["resourceClaimName", "resourceClaimTemplateName"];
     match sources.iter().filter(|source| has(claim, source)).count() {
@@ -42,7 +42,7 @@ fn check_claim<'a>(claim: &'a Value, path: &str, names: &mut BTreeSet<&'a str>, 
         }
     }
     for source in sources.iter().filter(|source| has(claim, source)) {
-        check::dns_subdomain(causes, &format!("{path}.{source}"), text(claim, source));
+        check::dns_subdomain(causes, &path.child(source), text(claim, source));
     }
 }
 
@@ -56,7 +56,7 @@ fn check_uses(owner: &Value, path: &str, names: &BTreeSet<&str>, causes: &mut Ca
             continue;
         }
         if !request.is_empty() {
-            check::dns_label(causes, &format!("{path}.request"), request);
+            check::dns_label(causes, &path.child("request"), request);
         }
         // The empty request is the whole claim.
         let requests = used.entry(name).or_default();

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::volume::Volumes;
 use super::{env, mounts, probe, resources, security};
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, by_name, has, int, is_empty, items, text};
 
 const RESTART_RULES_MAX: usize = 20;
@@ -16,7 +16,7 @@ const EXIT_CODES_MAX: usize = 255;
 /// Checks all containers. `volumes` are those that may be mounted.
 pub fn check_all(spec: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut Causes) {
     if is_empty(spec, "containers") {
-        check::required(causes, &format!("{path}.containers"), "");
+        check::required(causes, &path.child("containers"), "");
     }
     let (mut names, grace_s) = (BTreeSet::new(), int(spec, "terminationGracePeriodSeconds"));
     let all_volumes = by_name(items(spec, "volumes"));
@@ -27,7 +27,7 @@ pub fn check_all(spec: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut C
             let path = format!("{path}.{list}[{index}]");
             let name = text(container, "name");
             if (list != "initContainers" || !name.is_empty()) && !names.insert(name) {
-                check::duplicate(causes, &format!("{path}.name"), name);
+                check::duplicate(causes, &path.child("name"), name);
             }
             check_common(container, &path, volumes, causes);
             env::check_files(container, &path, &all_volumes, causes);
@@ -45,22 +45,22 @@ pub fn check_all(spec: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut C
 fn check_common(container: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut Causes) {
     let (name, image) = (text(container, "name"), text(container, "image"));
     if name.is_empty() {
-        check::required(causes, &format!("{path}.name"), "");
+        check::required(causes, &path.child("name"), "");
     } else {
-        check::dns_label(causes, &format!("{path}.name"), name);
+        check::dns_label(causes, &path.child("name"), name);
     }
     if image.is_empty() {
-        check::required(causes, &format!("{path}.image"), "");
+        check::required(causes, &path.child("image"), "");
     }
     let policies = ["Always", "IfNotPresent", "Never"];
-    check::required_one_of(causes, &format!("{path}.imagePullPolicy"), text(container, "imagePullPolicy"), &policies);
+    check::required_one_of(causes, &path.child("imagePullPolicy"), text(container, "imagePullPolicy"), &policies);
     let policies = ["FallbackToLogsOnError", "File"];
     let policy = text(container, "terminationMessagePolicy");
-    check::required_one_of(causes, &format!("{path}.terminationMessagePolicy"), policy, &policies);
+    check::required_one_of(causes, &path.child("terminationMessagePolicy"), policy, &policies);
     check_ports(container, path, causes);
     mounts::check(container, path, volumes, causes);
     env::check(container, path, causes);
-    resources::check(at(container, "resources"), &format!("{path}.resources"), causes);
+    resources::check(at(container, "resources"), &path.child("resources"), causes);
 }
 
 fn check_main(container: &Value, path: &str, grace_s: Option<i64>, causes: &mut Causes) {
@@ -95,7 +95,7 @@ fn check_init(container: &Value, path: &str, grace_s: Option<i64>, causes: &mut 
     for field in ["lifecycle", "livenessProbe", "readinessProbe", "startupProbe"] {
         if has(container, field) {
             let detail = "may not be set for init containers without restartPolicy=Always";
-            check::forbidden(causes, &format!("{path}.{field}"), detail);
+            check::forbidden(causes, &path.child(field), detail);
         }
     }
 }
@@ -105,13 +105,13 @@ fn check_ephemeral(container: &Value, path: &str, targets: &BTreeSet<&str>, caus
     const DETAIL: &str = "cannot be set for an Ephemeral Container";
     let target = text(container, "targetContainerName");
     if !target.is_empty() && !targets.contains(target) {
-        check::not_found(causes, &format!("{path}.targetContainerName"), target);
+        check::not_found(causes, &path.child("targetContainerName"), target);
     }
     let lists = ["ports", "resizePolicy", "restartPolicyRules"];
     let optional = ["restartPolicy", "livenessProbe", "readinessProbe", "startupProbe", "lifecycle"];
     let given = lists.into_iter().chain(optional).filter(|field| has(container, field));
     for field in given.chain(Some("resources").filter(|field| !is_empty(container, field))) {
-        check::forbidden(causes, &format!("{path}.{field}"), DETAIL);
+        check::forbidden(causes, &path.child(field), DETAIL);
     }
     for (index, mount) in items(container, "volumeMounts").iter().enumerate() {
         for field in ["subPath", "subPathExpr"] {
@@ -123,7 +123,7 @@ fn check_ephemeral(container: &Value, path: &str, targets: &BTreeSet<&str>, caus
 }
 
 fn check_resize_policy(container: &Value, path: &str, pod_restarts: &str, causes: &mut Causes) {
-    let path = format!("{path}.resizePolicy");
+    let path = path.child("resizePolicy");
     let mut resources = BTreeSet::new();
     for (index, entry) in items(container, "resizePolicy").iter().enumerate() {
         let (resource, policy) = (text(entry, "resourceName"), text(entry, "restartPolicy"));
@@ -146,25 +146,25 @@ fn check_ports(container: &Value, path: &str, causes: &mut Causes) {
         let name = text(port, "name");
         if !name.is_empty() {
             let faults = causes.len();
-            check::port_name(causes, &format!("{path}.name"), name);
+            check::port_name(causes, &path.child("name"), name);
             if causes.len() == faults && !names.insert(name) {
-                check::duplicate(causes, &format!("{path}.name"), name);
+                check::duplicate(causes, &path.child("name"), name);
             }
         }
         match int(port, "containerPort").unwrap_or(0) {
-            0 => check::required(causes, &format!("{path}.containerPort"), ""),
-            number => check::port(causes, &format!("{path}.containerPort"), number),
+            0 => check::required(causes, &path.child("containerPort"), ""),
+            number => check::port(causes, &path.child("containerPort"), number),
         }
         if let Some(number) = int(port, "hostPort").filter(|number| *number != 0) {
-            check::port(causes, &format!("{path}.hostPort"), number);
+            check::port(causes, &path.child("hostPort"), number);
         }
-        check::protocol(causes, &format!("{path}.protocol"), text(port, "protocol"));
+        check::protocol(causes, &path.child("protocol"), text(port, "protocol"));
     }
 }
 
 /// A container can have another policy than its pod, and must have its own to have rules.
 fn check_restart_policy(container: &Value, path: &str, causes: &mut Causes) {
-    let path = format!("{path}.restartPolicy");
+    let path = path.child("restartPolicy");
     if has(container, "restartPolicy") {
         check::one_of(causes, &path, text(container, "restartPolicy"), &["Always", "Never", "OnFailure"]);
     } else if !is_empty(container, "restartPolicyRules") {
@@ -176,20 +176,20 @@ fn check_restart_policy(container: &Value, path: &str, causes: &mut Causes) {
 fn check_restart_rules(container: &Value, path: &str, causes: &mut Causes) {
     let rules = items(container, "restartPolicyRules");
     if rules.len() > RESTART_RULES_MAX {
-        check::too_many(causes, &format!("{path}.restartPolicyRules"), rules.len(), RESTART_RULES_MAX);
+        check::too_many(causes, &path.child("restartPolicyRules"), rules.len(), RESTART_RULES_MAX);
     }
     for (index, rule) in rules.iter().enumerate() {
         let path = format!("{path}.restartPolicyRules[{index}]");
-        check::one_of(causes, &format!("{path}.action"), text(rule, "action"), &["Restart", "RestartAllContainers"]);
+        check::one_of(causes, &path.child("action"), text(rule, "action"), &["Restart", "RestartAllContainers"]);
         if has(rule, "exitCodes") {
             let operator = text(rule, "exitCodes.operator");
-            check::one_of(causes, &format!("{path}.exitCodes.operator"), operator, &["In", "NotIn"]);
+            check::one_of(causes, &path.child("exitCodes.operator"), operator, &["In", "NotIn"]);
             let codes = items(rule, "exitCodes.values").len();
             if codes > EXIT_CODES_MAX {
-                check::too_many(causes, &format!("{path}.exitCodes.values"), codes, EXIT_CODES_MAX);
+                check::too_many(causes, &path.child("exitCodes.values"), codes, EXIT_CODES_MAX);
             }
         } else {
-            check::required(causes, &format!("{path}.exitCodes"), "must be specified");
+            check::required(causes, &path.child("exitCodes"), "must be specified");
         }
     }
 }

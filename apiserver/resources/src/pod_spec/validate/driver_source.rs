@@ -7,7 +7,7 @@ use keelstone_machinery::field::Causes;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, entries, flag, has, int, is_empty, items, text};
 
 /// The largest number of a partition or of a logical unit.
@@ -48,17 +48,17 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
     let renamed = path.strip_suffix("gcePersistentDisk").map(|owner| format!("{owner}persistentDisk"));
     let path = renamed.as_deref().unwrap_or(path);
     for field in required(kind).iter().filter(|field| is_empty(source, field)) {
-        check::required(causes, &format!("{path}.{field}"), "");
+        check::required(causes, &path.child(field), "");
     }
     match kind {
         "awsElasticBlockStore" | "gcePersistentDisk" => number(source, "partition", path, causes),
         "azureDisk" => azure_disk(source, path, causes),
         "cinder" | "storageos" => {
             for field in ["volumeName", "volumeNamespace"].iter().filter(|field| !is_empty(source, field)) {
-                check::dns_label(causes, &format!("{path}.{field}"), text(source, field));
+                check::dns_label(causes, &path.child(field), text(source, field));
             }
             if has(source, "secretRef") && is_empty(source, "secretRef.name") {
-                check::required(causes, &format!("{path}.secretRef.name"), "");
+                check::required(causes, &path.child("secretRef.name"), "");
             }
         }
         "fc" => fibre_channel(source, path, causes),
@@ -74,16 +74,16 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
         "flocker" => flocker(source, path, causes),
         "iscsi" => iscsi(source, path, causes),
         "nfs" if !text(source, "path").starts_with('/') => {
-            check::invalid(causes, &format!("{path}.path"), at(source, "path"), "must be an absolute path");
+            check::invalid(causes, &path.child("path"), at(source, "path"), "must be an absolute path");
         }
         "quobyte" if !is_empty(source, "registry") => {
             let detail = "must be a host:port pair or multiple pairs separated by commas";
             let registry = text(source, "registry");
             if text(source, "tenant").len() > TENANT_BYTES_MAX {
                 let detail = "must be a UUID and may not exceed a length of 64 characters";
-                check::required(causes, &format!("{path}.tenant"), detail);
+                check::required(causes, &path.child("tenant"), detail);
             } else if !registry.split(',').all(is_host_and_port) {
-                check::invalid(causes, &format!("{path}.registry"), &registry.into(), detail);
+                check::invalid(causes, &path.child("registry"), &registry.into(), detail);
             }
         }
         _ => {}
@@ -95,14 +95,14 @@ fn is_host_and_port(text: &str) -> bool {
 }
 
 fn number(source: &Value, field: &str, path: &str, causes: &mut Causes) {
-    check::in_range(causes, &format!("{path}.{field}"), int(source, field), 0, NUMBER_MAX);
+    check::in_range(causes, &path.child(field), int(source, field), 0, NUMBER_MAX);
 }
 
 fn azure_disk(source: &Value, path: &str, causes: &mut Causes) {
     let (kind, uri) = (text(source, "kind"), text(source, "diskURI"));
     let modes = ["None", "ReadOnly", "ReadWrite"];
-    check::one_of(causes, &format!("{path}.cachingMode"), text(source, "cachingMode"), &modes);
-    check::one_of(causes, &format!("{path}.kind"), kind, &["Dedicated", "Managed", "Shared"]);
+    check::one_of(causes, &path.child("cachingMode"), text(source, "cachingMode"), &modes);
+    check::one_of(causes, &path.child("kind"), kind, &["Dedicated", "Managed", "Shared"]);
     let (start, form) = match kind {
         "Managed" => (
             "/subscriptions/",
@@ -111,12 +111,12 @@ fn azure_disk(source: &Value, path: &str, causes: &mut Causes) {
         _ => ("https://", "https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd"),
     };
     if !uri.starts_with(start) {
-        check::not_supported(causes, &format!("{path}.diskURI"), &uri.into(), &[form]);
+        check::not_supported(causes, &path.child("diskURI"), &uri.into(), &[form]);
     }
 }
 
 fn fibre_channel(source: &Value, path: &str, causes: &mut Causes) {
-    let (names, targets) = (format!("{path}.targetWWNs"), items(source, "targetWWNs"));
+    let (names, targets) = (path.child("targetWWNs"), items(source, "targetWWNs"));
     match (targets.is_empty(), is_empty(source, "wwids")) {
         (true, true) => check::required(causes, &names, "must specify either targetWWNs or wwids, but not both"),
         (false, false) => {
@@ -126,7 +126,7 @@ fn fibre_channel(source: &Value, path: &str, causes: &mut Causes) {
         _ => {}
     }
     if !targets.is_empty() && !has(source, "lun") {
-        check::required(causes, &format!("{path}.lun"), "lun is required if targetWWNs is specified");
+        check::required(causes, &path.child("lun"), "lun is required if targetWWNs is specified");
     } else if !targets.is_empty() {
         number(source, "lun", path, causes);
     }
@@ -142,7 +142,7 @@ fn flocker(source: &Value, path: &str, causes: &mut Causes) {
         _ => {}
     }
     if text(source, "datasetName").contains('/') {
-        check::invalid(causes, &format!("{path}.datasetName"), at(source, "datasetName"), "must not contain '/'");
+        check::invalid(causes, &path.child("datasetName"), at(source, "datasetName"), "must not contain '/'");
     }
 }
 
@@ -152,11 +152,11 @@ fn iscsi(source: &Value, path: &str, causes: &mut Causes) {
         let is_given = if field == "iqn" { !is_empty(source, field) } else { has(source, field) };
         if is_given && !ISCSI_NAME.is_match(text(source, field)) {
             let detail = "must be valid format starting with iqn, eui, or naa";
-            check::invalid(causes, &format!("{path}.{shown}"), at(source, field), detail);
+            check::invalid(causes, &path.child(shown), at(source, field), detail);
         }
     }
     if (flag(source, "chapAuthDiscovery") || flag(source, "chapAuthSession")) && !has(source, "secretRef") {
-        check::required(causes, &format!("{path}.secretRef"), "");
+        check::required(causes, &path.child("secretRef"), "");
     }
 }
 

@@ -4,7 +4,7 @@ use keelstone_machinery::{field::Causes, quantity::Quantity};
 use serde_json::Value;
 
 use super::volume::Volumes;
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{has, is_empty, items, text};
 
 const SOURCES: [&str; 5] = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef"];
@@ -55,19 +55,19 @@ pub fn check(container: &Value, path: &str, causes: &mut Causes) {
         check_variable(variable, &format!("{path}.env[{index}]"), causes);
     }
     for (index, source) in items(container, "envFrom").iter().enumerate() {
-        check_env_from(source, &format!("{path}.envFrom"), index, causes);
+        check_env_from(source, &path.child("envFrom"), index, causes);
     }
 }
 
 fn check_variable(variable: &Value, path: &str, causes: &mut Causes) {
     let name = text(variable, "name");
     if name.is_empty() {
-        check::required(causes, &format!("{path}.name"), "");
+        check::required(causes, &path.child("name"), "");
     } else {
-        check::env_name(causes, &format!("{path}.name"), name);
+        check::env_name(causes, &path.child("name"), name);
     }
     let Some(source) = variable.get("valueFrom").filter(|source| !source.is_null()) else { return };
-    let path = format!("{path}.valueFrom");
+    let path = path.child("valueFrom");
     let empty = Value::from("");
     if !is_empty(variable, "value") {
         check::invalid(causes, &path, &empty, "may not be specified when `value` is not empty");
@@ -81,24 +81,24 @@ fn check_variable(variable: &Value, path: &str, causes: &mut Causes) {
         _ => check::invalid(causes, &path, &empty, "may not have more than one field specified at a time"),
     }
     if let Some(field) = source.get("fieldRef") {
-        field_ref(field, &format!("{path}.fieldRef"), ENV_FIELDS, causes);
+        field_ref(field, &path.child("fieldRef"), ENV_FIELDS, causes);
     }
     if let Some(field) = source.get("resourceFieldRef") {
-        resource_field_ref(field, &format!("{path}.resourceFieldRef"), false, causes);
+        resource_field_ref(field, &path.child("resourceFieldRef"), false, causes);
     }
     for key in ["configMapKeyRef", "secretKeyRef"] {
         if let Some(selector) = source.get(key) {
-            key_ref(selector, &format!("{path}.{key}"), causes);
+            key_ref(selector, &path.child(key), causes);
         }
     }
     if has(source, "fileKeyRef") {
-        file_key_ref(&source["fileKeyRef"], &format!("{path}.fileKeyRef"), causes);
+        file_key_ref(&source["fileKeyRef"], &path.child("fileKeyRef"), causes);
     }
 }
 
 fn file_key_ref(selector: &Value, path: &str, causes: &mut Causes) {
     for field in ["key", "volumeName", "path"] {
-        let path = format!("{path}.{field}");
+        let path = path.child(field);
         match (field, text(selector, field)) {
             (_, "") => check::required(causes, &path, ""),
             ("key", key) => check::env_name(causes, &path, key),
@@ -123,12 +123,12 @@ pub fn check_files(container: &Value, path: &str, volumes: &Volumes<'_>, causes:
 }
 
 fn key_ref(selector: &Value, path: &str, causes: &mut Causes) {
-    check::dns_subdomain(causes, &format!("{path}.name"), text(selector, "name"));
+    check::dns_subdomain(causes, &path.child("name"), text(selector, "name"));
     let key = text(selector, "key");
     if key.is_empty() {
-        check::required(causes, &format!("{path}.key"), "");
+        check::required(causes, &path.child("key"), "");
     } else {
-        check::config_key(causes, &format!("{path}.key"), key);
+        check::config_key(causes, &path.child("key"), key);
     }
 }
 
@@ -136,7 +136,7 @@ fn check_env_from(source: &Value, list: &str, index: usize, causes: &mut Causes)
     let path = format!("{list}[{index}]");
     let prefix = text(source, "prefix");
     if !prefix.is_empty() {
-        check::env_name(causes, &format!("{path}.prefix"), prefix);
+        check::env_name(causes, &path.child("prefix"), prefix);
     }
     let kinds = ["configMapRef", "secretRef"];
     for kind in kinds.iter().filter(|kind| has(source, kind)) {
@@ -157,12 +157,12 @@ fn check_env_from(source: &Value, list: &str, index: usize, causes: &mut Causes)
 /// A field of the pod: one of `fields`, or a label or annotation by its key.
 pub(super) fn field_ref(field: &Value, path: &str, fields: &[&str], causes: &mut Causes) {
     if is_empty(field, "apiVersion") {
-        check::required(causes, &format!("{path}.apiVersion"), "");
+        check::required(causes, &path.child("apiVersion"), "");
         return;
     }
     let name = text(field, "fieldPath");
     if name.is_empty() {
-        check::required(causes, &format!("{path}.fieldPath"), "");
+        check::required(causes, &path.child("fieldPath"), "");
         return;
     }
     // The node's name has an older spelling.
@@ -171,11 +171,11 @@ pub(super) fn field_ref(field: &Value, path: &str, fields: &[&str], causes: &mut
         ("v1", Some(("metadata.labels", key))) => check::qualified_name(causes, path, key),
         ("v1", Some(("metadata.annotations", key))) => check::qualified_name(causes, path, &key.to_lowercase()),
         ("v1", None) if READABLE_FIELDS.contains(&name) => {
-            check::one_of(causes, &format!("{path}.fieldPath"), name, fields)
+            check::one_of(causes, &path.child("fieldPath"), name, fields)
         }
         _ => {
             let detail = format!("error converting fieldPath: field label not supported: {name}");
-            check::invalid(causes, &format!("{path}.fieldPath"), &name.into(), &detail);
+            check::invalid(causes, &path.child("fieldPath"), &name.into(), &detail);
         }
     }
 }
@@ -185,9 +185,9 @@ pub(super) fn resource_field_ref(field: &Value, path: &str, named: bool, causes:
     let resource = text(field, "resource");
     let is_huge_pages = resource.starts_with("limits.hugepages-") || resource.starts_with("requests.hugepages-");
     if named && is_empty(field, "containerName") {
-        check::required(causes, &format!("{path}.containerName"), "");
+        check::required(causes, &path.child("containerName"), "");
     } else if !is_huge_pages {
-        check::required_one_of(causes, &format!("{path}.resource"), resource, &RESOURCES);
+        check::required_one_of(causes, &path.child("resource"), resource, &RESOURCES);
     }
     let divisors: &[&str] = match resource {
         "limits.cpu" | "requests.cpu" => &["1m", "1"],
@@ -197,7 +197,7 @@ pub(super) fn resource_field_ref(field: &Value, path: &str, named: bool, causes:
     let divisor = Quantity::from_value(&field["divisor"]).ok().filter(|divisor| !divisor.is_zero());
     if divisor.is_some_and(|divisor| !divisors.contains(&divisor.to_string().as_str())) {
         let detail = format!("only divisor's values {} are supported with this resource", divisors.join(", "));
-        check::invalid(causes, &format!("{path}.divisor"), &resource.into(), &detail);
+        check::invalid(causes, &path.child("divisor"), &resource.into(), &detail);
     }
 }
 

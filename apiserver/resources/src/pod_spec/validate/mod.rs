@@ -24,7 +24,7 @@ use serde_json::Value;
 pub use volume_source::check as volume_source;
 
 use super::{annotations, containers};
-use crate::check;
+use crate::check::{self, Child};
 use crate::core::pod::is_static;
 use crate::json::{at, has, is_empty, is_new, items, text};
 
@@ -41,7 +41,7 @@ pub fn pod(pod: &Value, causes: &mut Causes) {
         let image = text(container, "image");
         if image.trim() != image {
             let detail = "must not have leading or trailing whitespace";
-            check::invalid(causes, &format!("{path}.image"), &image.into(), detail);
+            check::invalid(causes, &path.child("image"), &image.into(), detail);
         }
     }
     if is_empty(spec, "serviceAccountName") {
@@ -70,15 +70,15 @@ fn check_no_tokens(spec: &Value, causes: &mut Causes) {
 
 /// The errors of a pod template at `path`.
 pub fn template(template: &Value, path: &str, causes: &mut Causes) {
-    let (of_annotations, of_spec) = (format!("{path}.annotations"), format!("{path}.spec"));
-    check::labels(causes, &format!("{path}.labels"), template, "metadata.labels");
+    let (of_annotations, of_spec) = (path.child("annotations"), path.child("spec"));
+    check::labels(causes, &path.child("labels"), template, "metadata.labels");
     check::annotations(causes, &of_annotations, template, "metadata.annotations");
     spec::check(at(template, "spec"), "", &of_spec, causes);
     annotations::check(template, &of_annotations, causes);
     annotations::check_fields(template, &of_spec, causes);
     if !is_empty(template, "spec.ephemeralContainers") {
         let detail = "ephemeral containers not allowed in pod template";
-        check::forbidden(causes, &format!("{path}.spec.ephemeralContainers"), detail);
+        check::forbidden(causes, &path.child("spec.ephemeralContainers"), detail);
     }
 }
 

@@ -6,7 +6,7 @@ use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
 use super::volume::Volumes;
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{flag, has, items, text};
 
 /// A list of a container's volumes, and the field of an item that says where the container finds the volume.
@@ -17,8 +17,8 @@ const DEVICES: List = ("volumeDevices", "devicePath");
 pub fn check(container: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut Causes) {
     check_places(container, path, (MOUNTS, DEVICES), volumes, causes);
     check_places(container, path, (DEVICES, MOUNTS), volumes, causes);
-    check_mounts(container, &format!("{path}.volumeMounts"), causes);
-    check_devices(container, &format!("{path}.volumeDevices"), volumes, causes);
+    check_mounts(container, &path.child("volumeMounts"), causes);
+    check_devices(container, &path.child("volumeDevices"), volumes, causes);
 }
 
 /// Each item of the first list names a volume and has a place of its own; the second list has neither.

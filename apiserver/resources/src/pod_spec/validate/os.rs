@@ -6,7 +6,7 @@ use keelstone_machinery::field::Causes;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, flag, has, is_empty, text};
 use crate::pod_spec::containers;
 
@@ -38,7 +38,7 @@ static DOMAIN: LazyLock<Regex> = LazyLock::new(|| {
 pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     let owners = || [(path.to_owned(), spec)].into_iter().chain(containers(spec, path));
     for (path, owner) in owners().filter(|(_, owner)| has(owner, "securityContext.windowsOptions")) {
-        let path = format!("{path}.securityContext.windowsOptions");
+        let path = path.child("securityContext.windowsOptions");
         check_options(at(owner, "securityContext.windowsOptions"), &path, causes);
         if text(spec, "os.name") == "linux" {
             check::forbidden(causes, &path, "windows options cannot be set for a linux pod");
@@ -47,9 +47,9 @@ pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     check_host_process(spec, path, causes);
     match text(spec, "os.name") {
         _ if !has(spec, "os") => {}
-        "" => check::required(causes, &format!("{path}.os.name"), ""),
+        "" => check::required(causes, &path.child("os.name"), ""),
         "windows" => check_windows(spec, path, causes),
-        name => check::one_of(causes, &format!("{path}.os"), name, &["linux", "windows"]),
+        name => check::one_of(causes, &path.child("os"), name, &["linux", "windows"]),
     }
 }
 
@@ -65,7 +65,7 @@ fn check_windows(spec: &Value, path: &str, causes: &mut Causes) {
     containers(spec, path).for_each(|(path, container)| in_context(container, &path, &LINUX_OF_CONTAINERS));
     let given = ["hostUsers", "shareProcessNamespace"].into_iter().filter(|field| has(spec, field));
     for field in given.chain(["hostPID", "hostIPC"].into_iter().filter(|field| flag(spec, field))) {
-        refuse(format!("{path}.{field}"));
+        refuse(path.child(field));
     }
 }
 
@@ -88,16 +88,16 @@ fn check_host_process(spec: &Value, path: &str, causes: &mut Causes) {
     }
     if any && !flag(spec, "hostNetwork") {
         let detail = "hostNetwork must be true if pod contains any hostProcess containers";
-        check::invalid(causes, &format!("{path}.hostNetwork"), &false.into(), detail);
+        check::invalid(causes, &path.child("hostNetwork"), &false.into(), detail);
     }
 }
 
 fn check_options(options: &Value, path: &str, causes: &mut Causes) {
     if let Some(name) = options["gmsaCredentialSpecName"].as_str() {
-        check::dns_subdomain(causes, &format!("{path}.gmsaCredentialSpecName"), name);
+        check::dns_subdomain(causes, &path.child("gmsaCredentialSpecName"), name);
     }
     let mut refuse = |field: &str, fault: &str| {
-        check::invalid(causes, &format!("{path}.{field}"), &options[field], &format!("{field} {fault}"));
+        check::invalid(causes, &path.child(field), &options[field], &format!("{field} {fault}"));
     };
     for field in ["gmsaCredentialSpec", "runAsUserName"].iter().filter(|field| options[field] == "") {
         refuse(field, "cannot be an empty string");

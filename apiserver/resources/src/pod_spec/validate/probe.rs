@@ -4,13 +4,13 @@ use keelstone_machinery::field::Causes;
 use keelstone_machinery::validation;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, has, int, is_empty, items, text};
 
 pub fn check_all(container: &Value, path: &str, causes: &mut Causes) {
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if has(container, name) {
-            check_probe(at(container, name), name, &format!("{path}.{name}"), causes);
+            check_probe(at(container, name), name, &path.child(name), causes);
         }
     }
 }
@@ -18,14 +18,14 @@ pub fn check_all(container: &Value, path: &str, causes: &mut Causes) {
 fn check_probe(probe: &Value, name: &str, path: &str, causes: &mut Causes) {
     handler(probe, path, true, causes);
     for field in ["initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold"] {
-        check::not_negative(causes, &format!("{path}.{field}"), int(probe, field));
+        check::not_negative(causes, &path.child(field), int(probe, field));
     }
     let success = int(probe, "successThreshold");
     if name != "readinessProbe" && success.is_some_and(|count| count != 1) {
-        check::invalid(causes, &format!("{path}.successThreshold"), at(probe, "successThreshold"), "must be 1");
+        check::invalid(causes, &path.child("successThreshold"), at(probe, "successThreshold"), "must be 1");
     }
     let grace = int(probe, "terminationGracePeriodSeconds");
-    let grace_path = format!("{path}.terminationGracePeriodSeconds");
+    let grace_path = path.child("terminationGracePeriodSeconds");
     match (name, grace) {
         ("readinessProbe", Some(seconds)) => {
             check::invalid(causes, &grace_path, &seconds.into(), "must not be set for readinessProbes");
@@ -45,7 +45,7 @@ pub fn lifecycle(container: &Value, path: &str, grace_s: Option<i64>, causes: &m
             let is_pause = has(value, "sleep") && !["exec", "httpGet", "tcpSocket"].iter().any(|kind| has(value, kind));
             if is_pause && !(0..=grace).contains(&pause) {
                 let detail = format!("must be non-negative and less than terminationGracePeriodSeconds ({grace})");
-                check::invalid(causes, &format!("{path}.sleep"), &pause.into(), &detail);
+                check::invalid(causes, &path.child("sleep"), &pause.into(), &detail);
             }
         }
     }
@@ -58,7 +58,7 @@ fn handler(handler: &Value, path: &str, probe: bool, causes: &mut Causes) {
     let mut found = 0;
     for kind in kinds.into_iter().filter(|kind| has(handler, kind)) {
         found += 1;
-        let path = format!("{path}.{kind}");
+        let path = path.child(kind);
         if found > 1 {
             check::forbidden(causes, &path, "may not specify more than 1 handler type");
         } else {
@@ -72,24 +72,24 @@ fn handler(handler: &Value, path: &str, probe: bool, causes: &mut Causes) {
 
 fn action(action: &Value, kind: &str, path: &str, causes: &mut Causes) {
     match kind {
-        "exec" if is_empty(action, "command") => check::required(causes, &format!("{path}.command"), ""),
+        "exec" if is_empty(action, "command") => check::required(causes, &path.child("command"), ""),
         "httpGet" => http_get(action, path, causes),
-        "grpc" => check::port(causes, &format!("{path}.port"), int(action, "port").unwrap_or(0)),
-        "tcpSocket" => check::port_or_name(causes, &format!("{path}.port"), at(action, "port")),
+        "grpc" => check::port(causes, &path.child("port"), int(action, "port").unwrap_or(0)),
+        "tcpSocket" => check::port_or_name(causes, &path.child("port"), at(action, "port")),
         _ => {}
     }
 }
 
 fn http_get(action: &Value, path: &str, causes: &mut Causes) {
     if is_empty(action, "path") {
-        check::required(causes, &format!("{path}.path"), "");
+        check::required(causes, &path.child("path"), "");
     }
-    check::port_or_name(causes, &format!("{path}.port"), at(action, "port"));
-    check::one_of(causes, &format!("{path}.scheme"), text(action, "scheme"), &["HTTP", "HTTPS"]);
+    check::port_or_name(causes, &path.child("port"), at(action, "port"));
+    check::one_of(causes, &path.child("scheme"), text(action, "scheme"), &["HTTP", "HTTPS"]);
     for header in items(action, "httpHeaders") {
         let name = text(header, "name");
         for message in validation::http_header_name(name) {
-            check::invalid(causes, &format!("{path}.httpHeaders"), &name.into(), &message);
+            check::invalid(causes, &path.child("httpHeaders"), &name.into(), &message);
         }
     }
 }

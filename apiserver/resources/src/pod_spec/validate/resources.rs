@@ -5,7 +5,7 @@ use keelstone_machinery::quantity::Quantity;
 use keelstone_machinery::validation;
 use serde_json::{json, Value};
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::core::resource_quota::COUNTED;
 use crate::json::{at, entries, has, text};
 use crate::pod_spec::totals::{self, HUGE_PAGES};
@@ -24,18 +24,18 @@ pub fn check(resources: &Value, path: &str, causes: &mut Causes) {
 /// containers together.
 pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
     if has(spec, "overhead") {
-        check(&json!({"limits": at(spec, "overhead")}), &format!("{path}.overhead"), causes);
+        check(&json!({"limits": at(spec, "overhead")}), &path.child("overhead"), causes);
     }
     if !has(spec, "resources") {
         return;
     }
-    let (resources, path) = (at(spec, "resources"), format!("{path}.resources"));
+    let (resources, path) = (at(spec, "resources"), path.child("resources"));
     if text(spec, "os.name") == "windows" {
         return check::forbidden(causes, &path, "may not be set for a windows pod");
     }
     check_amounts(resources, &path, check_name_of_pod, causes);
     if has(resources, "claims") {
-        check::forbidden(causes, &format!("{path}.claims"), "claims may not be set for Resources at pod-level");
+        check::forbidden(causes, &path.child("claims"), "claims may not be set for Resources at pod-level");
     }
     totals::check(spec, &path, causes);
 }
@@ -131,12 +131,12 @@ fn compare(resources: &Value, path: &str, name: &str, amount: &Value, causes: &m
     let Some(limit) = limit else {
         if !can_exceed {
             let detail = "Limit must be set for non overcommitable resources";
-            check::required(causes, &format!("{path}.limits"), detail);
+            check::required(causes, &path.child("limits"), detail);
         }
         return;
     };
     let (Ok(request), Ok(limit)) = (Quantity::from_value(amount), Quantity::from_value(limit)) else { return };
-    let path = format!("{path}.requests");
+    let path = path.child("requests");
     if !can_exceed && request != limit {
         let detail = format!("must be equal to {name} limit of {limit}");
         check::invalid(causes, &path, &request.to_string().into(), &detail);

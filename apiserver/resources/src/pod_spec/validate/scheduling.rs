@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, has, int, is_empty, items, text};
 use crate::pod_spec::label_keys;
 
@@ -40,44 +40,44 @@ pub fn toleration(toleration: &Value, path: &str, causes: &mut Causes) {
     let (key, operator) = (text(toleration, "key"), text(toleration, "operator"));
     let (value, effect) = (text(toleration, "value"), text(toleration, "effect"));
     if !key.is_empty() {
-        check::qualified_name(causes, &format!("{path}.key"), key);
+        check::qualified_name(causes, &path.child("key"), key);
     } else if operator != "Exists" {
         let detail = "operator must be Exists when `key` is empty, which means \"match all values and all keys\"";
-        check::invalid(causes, &format!("{path}.operator"), &operator.into(), detail);
+        check::invalid(causes, &path.child("operator"), &operator.into(), detail);
     }
     if has(toleration, "tolerationSeconds") && effect != "NoExecute" {
         let detail = "effect must be 'NoExecute' when `tolerationSeconds` is set";
-        check::invalid(causes, &format!("{path}.effect"), &effect.into(), detail);
+        check::invalid(causes, &path.child("effect"), &effect.into(), detail);
     }
     match operator {
-        "" | "Equal" => check::label_value(causes, &format!("{path}.operator"), value),
+        "" | "Equal" => check::label_value(causes, &path.child("operator"), value),
         "Exists" => {
             if !value.is_empty() {
                 let detail = "value must be empty when `operator` is 'Exists'";
-                check::invalid(causes, &format!("{path}.operator"), toleration, detail);
+                check::invalid(causes, &path.child("operator"), toleration, detail);
             }
         }
-        other => check::one_of(causes, &format!("{path}.operator"), other, &["Equal", "Exists"]),
+        other => check::one_of(causes, &path.child("operator"), other, &["Equal", "Exists"]),
     }
     if !effect.is_empty() {
         let effects = ["NoExecute", "NoSchedule", "PreferNoSchedule"];
-        check::one_of(causes, &format!("{path}.effect"), effect, &effects);
+        check::one_of(causes, &path.child("effect"), effect, &effects);
     }
 }
 
 fn spread(constraint: &Value, path: &str, causes: &mut Causes) {
     let skew = int(constraint, "maxSkew").unwrap_or(0);
     if skew <= 0 {
-        check::invalid(causes, &format!("{path}.maxSkew"), &skew.into(), "must be greater than zero");
+        check::invalid(causes, &path.child("maxSkew"), &skew.into(), "must be greater than zero");
     }
     if is_empty(constraint, "topologyKey") {
-        check::required(causes, &format!("{path}.topologyKey"), "can not be empty");
+        check::required(causes, &path.child("topologyKey"), "can not be empty");
     }
     label_keys::check(constraint, path, causes);
     let action = text(constraint, "whenUnsatisfiable");
-    check::one_of(causes, &format!("{path}.whenUnsatisfiable"), action, &["DoNotSchedule", "ScheduleAnyway"]);
+    check::one_of(causes, &path.child("whenUnsatisfiable"), action, &["DoNotSchedule", "ScheduleAnyway"]);
     if let Some(domains) = int(constraint, "minDomains") {
-        let path = format!("{path}.minDomains");
+        let path = path.child("minDomains");
         if domains <= 0 {
             check::invalid(causes, &path, &domains.into(), "must be greater than zero");
         }
@@ -88,10 +88,10 @@ fn spread(constraint: &Value, path: &str, causes: &mut Causes) {
     }
     for field in ["nodeAffinityPolicy", "nodeTaintsPolicy"] {
         if has(constraint, field) {
-            check::one_of(causes, &format!("{path}.{field}"), text(constraint, field), &["Honor", "Ignore"]);
+            check::one_of(causes, &path.child(field), text(constraint, field), &["Honor", "Ignore"]);
         }
     }
-    check::label_selector(causes, &format!("{path}.labelSelector"), at(constraint, "labelSelector"));
+    check::label_selector(causes, &path.child("labelSelector"), at(constraint, "labelSelector"));
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use crate::check;
+use crate::check::{self, Child};
 use crate::constants::SYSCTL_NAME_BYTES_MAX;
 use crate::json::{at, flag, has, int, is_empty, items, text};
 use crate::pod_spec::{app_armor, containers};
@@ -15,18 +15,18 @@ fn check_seccomp(context: &Value, path: &str, causes: &mut Causes) {
         return;
     }
     let (kind, profile) = (text(context, "seccompProfile.type"), text(context, "seccompProfile.localhostProfile"));
-    let path = format!("{path}.seccompProfile");
-    check::required_one_of(causes, &format!("{path}.type"), kind, &["Localhost", "RuntimeDefault", "Unconfined"]);
+    let path = path.child("seccompProfile");
+    check::required_one_of(causes, &path.child("type"), kind, &["Localhost", "RuntimeDefault", "Unconfined"]);
     let is_named = has(context, "seccompProfile.localhostProfile");
     if kind == "Localhost" && !is_named {
         let detail = "must be set when seccomp type is Localhost";
-        check::required(causes, &format!("{path}.localhostProfile"), detail);
+        check::required(causes, &path.child("localhostProfile"), detail);
     } else if kind == "Localhost" {
         // The node looks for the file in its folder of profiles.
-        check::local_path(causes, &format!("{path}.localhostProfile"), profile);
+        check::local_path(causes, &path.child("localhostProfile"), profile);
     } else if is_named {
         let detail = "can only be set when seccomp type is Localhost";
-        check::invalid(causes, &format!("{path}.localhostProfile"), &profile.into(), detail);
+        check::invalid(causes, &path.child("localhostProfile"), &profile.into(), detail);
     }
 }
 
@@ -34,11 +34,11 @@ fn check_app_armor(context: &Value, path: &str, causes: &mut Causes) {
     if !has(context, "appArmorProfile") {
         return;
     }
-    let (kind, path) = (text(context, "appArmorProfile.type"), format!("{path}.appArmorProfile"));
+    let (kind, path) = (text(context, "appArmorProfile.type"), path.child("appArmorProfile"));
     let profile = at(context, "appArmorProfile.localhostProfile");
-    check::required_one_of(causes, &format!("{path}.type"), kind, &["Localhost", "RuntimeDefault", "Unconfined"]);
+    check::required_one_of(causes, &path.child("type"), kind, &["Localhost", "RuntimeDefault", "Unconfined"]);
     if kind == "Localhost" {
-        let (name, path) = (profile.as_str().unwrap_or(""), format!("{path}.localhostProfile"));
+        let (name, path) = (profile.as_str().unwrap_or(""), path.child("localhostProfile"));
         if name.is_empty() {
             check::required(causes, &path, "must be set when AppArmor type is Localhost");
         } else if name.trim() != name {
@@ -47,7 +47,7 @@ fn check_app_armor(context: &Value, path: &str, causes: &mut Causes) {
         check::bytes_at_most(causes, &path, name.len(), app_armor::NAME_BYTES_MAX);
     } else if ["RuntimeDefault", "Unconfined"].contains(&kind) && !profile.is_null() {
         let detail = "can only be set when AppArmor type is Localhost";
-        check::invalid(causes, &format!("{path}.localhostProfile"), profile, detail);
+        check::invalid(causes, &path.child("localhostProfile"), profile, detail);
     }
 }
 
@@ -94,9 +94,9 @@ fn sysctl_namespaces(name: &str) -> (bool, bool) {
 
 pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
     let context = at(spec, "securityContext");
-    let (root, path) = (path, format!("{path}.securityContext"));
+    let (root, path) = (path, path.child("securityContext"));
     for field in ["runAsUser", "runAsGroup", "fsGroup"] {
-        check::id(causes, &format!("{path}.{field}"), int(context, field));
+        check::id(causes, &path.child(field), int(context, field));
     }
     for (index, group) in items(context, "supplementalGroups").iter().enumerate() {
         check::id(causes, &format!("{path}.supplementalGroups[{index}]"), group.as_i64());
@@ -107,12 +107,12 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
         ("seLinuxChangePolicy", ["MountOption", "Recursive"]),
     ] {
         if let Some(policy) = context[field].as_str() {
-            check::one_of(causes, &format!("{path}.{field}"), policy, &policies);
+            check::one_of(causes, &path.child(field), policy, &policies);
         }
     }
     check_seccomp(context, &path, causes);
     check_app_armor(context, &path, causes);
-    check_sysctls(spec, &format!("{path}.sysctls"), causes);
+    check_sysctls(spec, &path.child("sysctls"), causes);
     if at(spec, "hostUsers").as_bool() == Some(false) {
         for (field, shown) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")] {
             if flag(spec, field) {
@@ -120,7 +120,7 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
             }
         }
         for (path, _) in containers(spec, root).filter(|(_, container)| !is_empty(container, "volumeDevices")) {
-            check::forbidden(causes, &format!("{path}.volumeDevices"), "when `hostUsers` is false");
+            check::forbidden(causes, &path.child("volumeDevices"), "when `hostUsers` is false");
         }
     }
     if flag(spec, "shareProcessNamespace") && flag(spec, "hostPID") {
@@ -135,18 +135,18 @@ pub fn container(container: &Value, path: &str, has_own_users: bool, causes: &mu
     if context.is_null() {
         return;
     }
-    let path = format!("{path}.securityContext");
+    let path = path.child("securityContext");
     for field in ["runAsUser", "runAsGroup"] {
-        check::id(causes, &format!("{path}.{field}"), int(context, field));
+        check::id(causes, &path.child(field), int(context, field));
     }
     check_seccomp(context, &path, causes);
     check_app_armor(context, &path, causes);
     if has(context, "procMount") {
         let proc_mount = text(context, "procMount");
-        check::one_of(causes, &format!("{path}.procMount"), proc_mount, &["Default", "Unmasked"]);
+        check::one_of(causes, &path.child("procMount"), proc_mount, &["Default", "Unmasked"]);
         if proc_mount == "Unmasked" && !has_own_users {
             let detail = "`hostUsers` must be false to use `Unmasked`";
-            check::invalid(causes, &format!("{path}.procMount"), &proc_mount.into(), detail);
+            check::invalid(causes, &path.child("procMount"), &proc_mount.into(), detail);
         }
     }
     if at(context, "allowPrivilegeEscalation").as_bool() != Some(false) {

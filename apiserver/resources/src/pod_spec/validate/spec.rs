@@ -6,7 +6,7 @@ use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
 use super::{affinity, claims, container, os, resources, scheduling, security, volume};
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, flag, has, int, is_empty, items, text};
 
 const NAMESERVERS_MAX: usize = 3;
@@ -17,16 +17,16 @@ const DOMAIN_BYTES_MAX: usize = 253;
 
 /// `pod` is the name of the pod; empty for a template.
 pub fn check(spec: &Value, pod: &str, path: &str, causes: &mut Causes) {
-    let volumes = volume::check_all(items(spec, "volumes"), pod, &format!("{path}.volumes"), causes);
+    let volumes = volume::check_all(items(spec, "volumes"), pod, &path.child("volumes"), causes);
     container::check_all(spec, path, &volumes, causes);
     let restart_policy = text(spec, "restartPolicy");
     let policies = ["Always", "Never", "OnFailure"];
-    check::required_one_of(causes, &format!("{path}.restartPolicy"), restart_policy, &policies);
+    check::required_one_of(causes, &path.child("restartPolicy"), restart_policy, &policies);
     check_dns(spec, path, causes);
     check_names(spec, path, causes);
-    check::labels(causes, &format!("{path}.nodeSelector"), spec, "nodeSelector");
+    check::labels(causes, &path.child("nodeSelector"), spec, "nodeSelector");
     security::pod(spec, path, causes);
-    affinity::check(at(spec, "affinity"), &format!("{path}.affinity"), causes);
+    affinity::check(at(spec, "affinity"), &path.child("affinity"), causes);
     scheduling::check(spec, path, causes);
     claims::check(spec, path, causes);
     resources::pod(spec, path, causes);
@@ -34,45 +34,45 @@ pub fn check(spec: &Value, pod: &str, path: &str, causes: &mut Causes) {
     os::check(spec, path, causes);
     check::in_range(
         causes,
-        &format!("{path}.activeDeadlineSeconds"),
+        &path.child("activeDeadlineSeconds"),
         int(spec, "activeDeadlineSeconds"),
         1,
         i32::MAX.into(),
     );
     if let Some(policy) = at(spec, "preemptionPolicy").as_str() {
         let supported = ["Never", "PreemptLowerPriority"];
-        check::required_one_of(causes, &format!("{path}.preemptionPolicy"), policy, &supported);
+        check::required_one_of(causes, &path.child("preemptionPolicy"), policy, &supported);
     }
 }
 
 fn check_dns(spec: &Value, path: &str, causes: &mut Causes) {
     let policy = text(spec, "dnsPolicy");
     let policies = ["ClusterFirst", "ClusterFirstWithHostNet", "Default", "None"];
-    check::required_one_of(causes, &format!("{path}.dnsPolicy"), policy, &policies);
-    let path = format!("{path}.dnsConfig");
+    check::required_one_of(causes, &path.child("dnsPolicy"), policy, &policies);
+    let path = path.child("dnsConfig");
     let (servers, searches) = (items(spec, "dnsConfig.nameservers"), items(spec, "dnsConfig.searches"));
     if policy == "None" && !has(spec, "dnsConfig") {
         return check::required(causes, &path, "must provide `dnsConfig` when `dnsPolicy` is None");
     } else if policy == "None" && servers.is_empty() {
         let detail = "must provide at least one DNS nameserver when `dnsPolicy` is None";
-        return check::required(causes, &format!("{path}.nameservers"), detail);
+        return check::required(causes, &path.child("nameservers"), detail);
     }
     if servers.len() > NAMESERVERS_MAX {
         let detail = format!("must not have more than {NAMESERVERS_MAX} nameservers");
-        check::invalid(causes, &format!("{path}.nameservers"), at(spec, "dnsConfig.nameservers"), &detail);
+        check::invalid(causes, &path.child("nameservers"), at(spec, "dnsConfig.nameservers"), &detail);
     }
     for (index, server) in servers.iter().enumerate() {
         check::ip(causes, &format!("{path}.nameservers[{index}]"), server.as_str().unwrap_or(""));
     }
     if searches.len() > SEARCH_PATHS_MAX {
         let detail = format!("must not have more than {SEARCH_PATHS_MAX} search paths");
-        check::invalid(causes, &format!("{path}.searches"), at(spec, "dnsConfig.searches"), &detail);
+        check::invalid(causes, &path.child("searches"), at(spec, "dnsConfig.searches"), &detail);
     }
     let names = searches.iter().map(|search| search.as_str().unwrap_or(""));
     if names.clone().map(|name| name.len() + 1).sum::<usize>() > SEARCH_LIST_BYTES_MAX + 1 {
         let detail =
             format!("must not have more than {SEARCH_LIST_BYTES_MAX} characters (including spaces) in the search list");
-        check::invalid(causes, &format!("{path}.searches"), at(spec, "dnsConfig.searches"), &detail);
+        check::invalid(causes, &path.child("searches"), at(spec, "dnsConfig.searches"), &detail);
     }
     for (index, name) in names.enumerate().filter(|(_, name)| *name != "." && !is_search_domain(name)) {
         let detail = format!(
@@ -98,10 +98,10 @@ fn check_names(spec: &Value, path: &str, causes: &mut Causes) {
     for field in ["serviceAccountName", "nodeName", "priorityClassName", "runtimeClassName", "hostnameOverride"] {
         let name = text(spec, field);
         if !name.is_empty() || ["runtimeClassName", "hostnameOverride"].contains(&field) && has(spec, field) {
-            check::dns_subdomain(causes, &format!("{path}.{field}"), name);
+            check::dns_subdomain(causes, &path.child(field), name);
         }
     }
-    let (host, path_of_host) = (text(spec, "hostnameOverride"), format!("{path}.hostnameOverride"));
+    let (host, path_of_host) = (text(spec, "hostnameOverride"), path.child("hostnameOverride"));
     for field in ["setHostnameAsFQDN", "hostNetwork"] {
         if has(spec, "hostnameOverride") && flag(spec, field) {
             check::forbidden(causes, &path_of_host, &format!("may not be specified when {field} is true"));
@@ -113,7 +113,7 @@ fn check_names(spec: &Value, path: &str, causes: &mut Causes) {
     for field in ["hostname", "subdomain"] {
         let name = text(spec, field);
         if !name.is_empty() {
-            check::dns_label(causes, &format!("{path}.{field}"), name);
+            check::dns_label(causes, &path.child(field), name);
         }
     }
     for (index, gate) in items(spec, "readinessGates").iter().enumerate() {
@@ -122,7 +122,7 @@ fn check_names(spec: &Value, path: &str, causes: &mut Causes) {
     }
     for (index, alias) in items(spec, "hostAliases").iter().enumerate() {
         let path = format!("{path}.hostAliases[{index}]");
-        check::ip(causes, &format!("{path}.ip"), text(alias, "ip"));
+        check::ip(causes, &path.child("ip"), text(alias, "ip"));
         for (at, name) in items(alias, "hostnames").iter().enumerate() {
             check::dns_subdomain(causes, &format!("{path}.hostnames[{at}]"), name.as_str().unwrap_or(""));
         }

@@ -6,7 +6,7 @@ use keelstone_machinery::{field::Causes, validation};
 use serde_json::Value;
 
 use super::{iscsi_interface_fault, volume_source};
-use crate::check;
+use crate::check::{self, Child};
 use crate::json::{at, has, text};
 
 const NAME_BYTES_MAX: usize = 253;
@@ -56,7 +56,7 @@ pub fn check_all<'a>(volumes: &'a [Value], pod: &str, path: &str, causes: &mut C
     let mut valid = Volumes::new();
     for (index, volume) in volumes.iter().enumerate() {
         let (path, faults) = (format!("{path}[{index}]"), causes.len());
-        let (name, of_name) = (text(volume, "name"), format!("{path}.name"));
+        let (name, of_name) = (text(volume, "name"), path.child("name"));
         if name.is_empty() {
             check::required(causes, &of_name, "");
         } else {
@@ -79,7 +79,7 @@ pub fn check_all<'a>(volumes: &'a [Value], pod: &str, path: &str, causes: &mut C
         if claim.strip_prefix(pod).and_then(|rest| rest.strip_prefix('-')).is_some_and(|name| ephemeral.contains(name))
         {
             let detail = "must not reference a PVC that gets created for an ephemeral volume";
-            check::invalid(causes, &format!("{path}.persistentVolumeClaim.claimName"), &claim.into(), detail);
+            check::invalid(causes, &path.child("persistentVolumeClaim.claimName"), &claim.into(), detail);
         }
     }
     valid
@@ -104,9 +104,9 @@ fn check_sources(volume: &Value, path: &str, causes: &mut Causes) {
                 "downwardAPI" => "downwarAPI",
                 kind => kind,
             };
-            check::forbidden(causes, &format!("{path}.{shown}"), "may not specify more than 1 volume type");
+            check::forbidden(causes, &path.child(shown), "may not specify more than 1 volume type");
         } else {
-            volume_source::check(kind, at(volume, kind), &format!("{path}.{kind}"), causes);
+            volume_source::check(kind, at(volume, kind), &path.child(kind), causes);
         }
     }
     if found == 0 {

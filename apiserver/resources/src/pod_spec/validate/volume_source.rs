@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::driver_source;
 use super::env::{field_ref, resource_field_ref};
 use crate::certificates::signer;
-use crate::check;
+use crate::check::{self, Child};
 use crate::core::persistent_volume_claim::check_spec as check_claim;
 use crate::json::{at, has, int, is_empty, items, text};
 
@@ -32,7 +32,7 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
                 let is_negative = Quantity::from_value(limit).is_ok_and(|limit| limit.is_negative());
                 if is_negative {
                     let detail = "SizeLimit field must be a valid resource quantity";
-                    check::forbidden(causes, &format!("{path}.sizeLimit"), detail);
+                    check::forbidden(causes, &path.child("sizeLimit"), detail);
                 }
             }
         }
@@ -54,32 +54,28 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
         "projected" => projected(source, path, causes),
         "persistentVolumeClaim" => require(source, "claimName", path, causes),
         "csi" => {
-            check::driver_name(causes, &format!("{path}.driver"), text(source, "driver"));
+            check::driver_name(causes, &path.child("driver"), text(source, "driver"));
             match text(source, "nodePublishSecretRef.name") {
                 _ if !has(source, "nodePublishSecretRef") => {}
-                "" => check::required(causes, &format!("{path}.nodePublishSecretRef.name"), ""),
-                secret => check::dns_subdomain(causes, &format!("{path}.name"), secret),
+                "" => check::required(causes, &path.child("nodePublishSecretRef.name"), ""),
+                secret => check::dns_subdomain(causes, &path.child("name"), secret),
             }
         }
         "ephemeral" => match at(source, "volumeClaimTemplate") {
-            Value::Null => check::required(causes, &format!("{path}.volumeClaimTemplate"), ""),
+            Value::Null => check::required(causes, &path.child("volumeClaimTemplate"), ""),
             template => {
-                check::template_metadata(
-                    causes,
-                    &format!("{path}.volumeClaimTemplate.metadata"),
-                    at(template, "metadata"),
-                );
-                check_claim(at(template, "spec"), &format!("{path}.volumeClaimTemplate.spec"), causes);
+                check::template_metadata(causes, &path.child("volumeClaimTemplate.metadata"), at(template, "metadata"));
+                check_claim(at(template, "spec"), &path.child("volumeClaimTemplate.spec"), causes);
             }
         },
         "gitRepo" => {
             require(source, "repository", path, causes);
-            check::local_path(causes, &format!("{path}.directory"), text(source, "directory"));
+            check::local_path(causes, &path.child("directory"), text(source, "directory"));
         }
         "image" => {
             require(source, "reference", path, causes);
             let policies = ["Always", "IfNotPresent", "Never"];
-            check::required_one_of(causes, &format!("{path}.pullPolicy"), text(source, "pullPolicy"), &policies);
+            check::required_one_of(causes, &path.child("pullPolicy"), text(source, "pullPolicy"), &policies);
         }
         _ => driver_source::check(kind, source, path, causes),
     }
@@ -87,21 +83,21 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
 
 fn require(source: &Value, field: &str, path: &str, causes: &mut Causes) {
     if is_empty(source, field) {
-        check::required(causes, &format!("{path}.{field}"), "");
+        check::required(causes, &path.child(field), "");
     }
 }
 
 fn host_path(source: &Value, path: &str, causes: &mut Causes) {
     let target = text(source, "path");
     if target.is_empty() {
-        return check::required(causes, &format!("{path}.path"), "");
+        return check::required(causes, &path.child("path"), "");
     }
-    check::no_backsteps(causes, &format!("{path}.path"), target);
-    check::one_of(causes, &format!("{path}.type"), text(source, "type"), HOST_PATH_TYPES);
+    check::no_backsteps(causes, &path.child("path"), target);
+    check::one_of(causes, &path.child("type"), text(source, "type"), HOST_PATH_TYPES);
 }
 
 fn mode(source: &Value, path: &str, causes: &mut Causes) {
-    check_mode(int(source, "defaultMode"), &format!("{path}.defaultMode"), causes);
+    check_mode(int(source, "defaultMode"), &path.child("defaultMode"), causes);
 }
 
 fn check_mode(mode: Option<i64>, path: &str, causes: &mut Causes) {
@@ -118,7 +114,7 @@ fn file_path(item: &Value, path: &str, causes: &mut Causes) {
 }
 
 fn inner_path(item: &Value, field: &str, path: &str, causes: &mut Causes) {
-    let path = format!("{path}.{field}");
+    let path = path.child(field);
     let target = text(item, field);
     if target.is_empty() {
         return;
@@ -134,23 +130,23 @@ fn key_paths(source: &Value, path: &str, causes: &mut Causes) {
         let path = format!("{path}.items[{index}]");
         require(item, "key", &path, causes);
         file_path(item, &path, causes);
-        check_mode(int(item, "mode"), &format!("{path}.mode"), causes);
+        check_mode(int(item, "mode"), &path.child("mode"), causes);
     }
 }
 
 fn downward_items(source: &Value, path: &str, causes: &mut Causes) {
     for item in items(source, "items") {
         file_path(item, path, causes);
-        check_mode(int(item, "mode"), &format!("{path}.mode"), causes);
+        check_mode(int(item, "mode"), &path.child("mode"), causes);
         match (has(item, "fieldRef"), has(item, "resourceFieldRef")) {
             (true, true) => {
                 let detail = "fieldRef and resourceFieldRef can not be specified simultaneously";
                 check::invalid(causes, path, &"resource".into(), detail);
-                field_ref(&item["fieldRef"], &format!("{path}.fieldRef"), FILE_FIELDS, causes);
+                field_ref(&item["fieldRef"], &path.child("fieldRef"), FILE_FIELDS, causes);
             }
-            (true, false) => field_ref(&item["fieldRef"], &format!("{path}.fieldRef"), FILE_FIELDS, causes),
+            (true, false) => field_ref(&item["fieldRef"], &path.child("fieldRef"), FILE_FIELDS, causes),
             (false, true) => {
-                resource_field_ref(&item["resourceFieldRef"], &format!("{path}.resourceFieldRef"), true, causes);
+                resource_field_ref(&item["resourceFieldRef"], &path.child("resourceFieldRef"), true, causes);
             }
             (false, false) => {
                 check::required(causes, path, "one of fieldRef and resourceFieldRef is required");
@@ -199,7 +195,7 @@ fn projection(kind: &str, source: &Value, volume: &str, path: &str, causes: &mut
         "serviceAccountToken" => {
             file_path(source, volume, causes);
             let seconds = int(source, "expirationSeconds").unwrap_or(TOKEN_EXPIRATION_S_MIN);
-            let path = format!("{path}.expirationSeconds");
+            let path = path.child("expirationSeconds");
             if seconds < TOKEN_EXPIRATION_S_MIN {
                 let detail = "may not specify a duration less than 10 minutes";
                 check::invalid(causes, &path, &seconds.into(), detail);
@@ -225,16 +221,16 @@ fn trust_bundle(source: &Value, path: &str, causes: &mut Causes) {
             let signer = name.rsplit_once(':').map_or(String::new(), |(signer, _)| signer.replace(':', "/"));
             for message in signer::bundle_name(name, &signer) {
                 let detail = format!("not a valid clustertrustbundlename: {message}");
-                check::invalid(causes, &format!("{path}.name"), &name.into(), &detail);
+                check::invalid(causes, &path.child("name"), &name.into(), &detail);
             }
             if !selector.is_null() {
                 let detail = "labelSelector must be unset if name is specified";
-                check::invalid(causes, &format!("{path}.labelSelector"), selector, detail);
+                check::invalid(causes, &path.child("labelSelector"), selector, detail);
             }
         }
         (false, true) => {
-            signer::check_name(causes, &format!("{path}.signerName"), signer);
-            check::label_selector(causes, &format!("{path}.labelSelector"), selector);
+            signer::check_name(causes, &path.child("signerName"), signer);
+            check::label_selector(causes, &path.child("labelSelector"), selector);
         }
         (false, false) => check::required(causes, path, "either name or signerName must be specified"),
     }
@@ -242,9 +238,9 @@ fn trust_bundle(source: &Value, path: &str, causes: &mut Causes) {
 
 fn certificate(source: &Value, path: &str, causes: &mut Causes) {
     let signer = text(source, "signerName");
-    signer::check_name(causes, &format!("{path}.signerName"), signer);
-    signer::check_annotations(causes, &format!("{path}.userAnnotations"), source, "userAnnotations");
-    check::one_of(causes, &format!("{path}.keyType"), text(source, "keyType"), KEY_TYPES);
+    signer::check_name(causes, &path.child("signerName"), signer);
+    signer::check_annotations(causes, &path.child("userAnnotations"), source, "userAnnotations");
+    check::one_of(causes, &path.child("keyType"), text(source, "keyType"), KEY_TYPES);
     if let Some(seconds) = int(source, "maxExpirationSeconds") {
         let longest = signer::pod_certificate_s_max(signer);
         let bound = match seconds {
@@ -254,7 +250,7 @@ fn certificate(source: &Value, path: &str, causes: &mut Causes) {
         };
         if let Some(bound) = bound {
             let detail = format!("if provided, maxExpirationSeconds must be {bound}");
-            check::invalid(causes, &format!("{path}.maxExpirationSeconds"), &seconds.into(), &detail);
+            check::invalid(causes, &path.child("maxExpirationSeconds"), &seconds.into(), &detail);
         }
     }
     CERTIFICATE_FILES.iter().for_each(|field| inner_path(source, field, path, causes));
