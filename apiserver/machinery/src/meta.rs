@@ -265,6 +265,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_time_has_a_year_of_four_digits() {
+        let (first, last) = (-62_167_219_200, 253_402_300_799);
+        assert_eq!([first, last].map(rfc3339_from_unix), ["0000-01-01T00:00:00Z", "9999-12-31T23:59:59Z"]);
+        assert_eq!([first - 1, last + 1].map(rfc3339_from_unix), ["1970-01-01T00:00:00Z"; 2]);
+    }
+
+    #[test]
     fn reads_and_writes_metadata() {
         let mut object =
             json!({"metadata": {"name": "a", "labels": {"x": "1"}, "ownerReferences": [{"controller": true}]}});
