@@ -203,19 +203,21 @@ impl Merger {
             list.retain(|item| seen.insert(item.to_string()));
             return Ok(before);
         };
-        if items.iter().any(|item| item.get(DIRECTIVE).is_some_and(|d| d == "replace")) {
-            *list = items.iter().filter(|item| item.get(DIRECTIVE).is_none()).cloned().collect();
-            return Ok(BTreeMap::new());
-        }
-        let (mut gone, mut kept) = (BTreeSet::new(), Vec::new());
+        let (mut gone, mut kept, mut is_replaced) = (BTreeSet::new(), Vec::new(), false);
         for item in items.iter().filter_map(Value::as_object) {
-            let key = item.get(merge_key).ok_or_else(|| no_merge_key(&item.clone().into(), merge_key))?.to_string();
+            let key =
+                item.get(merge_key).map(Value::to_string).ok_or_else(|| no_merge_key(&item.clone().into(), merge_key));
             match item.get(DIRECTIVE).map(Value::as_str) {
-                None => kept.push((key, item)),
-                Some(Some("delete")) => drop(gone.insert(key)),
+                None => kept.push((key?, item)),
+                Some(Some("delete")) => drop(gone.insert(key?)),
+                Some(Some("replace")) => is_replaced = true,
                 Some(Some("merge")) => return Err("merging lists cannot yet be specified in the patch".to_owned()),
                 Some(other) => return Err(format!("unknown patch type found: {}", other.unwrap_or("no string"))),
             }
+        }
+        if is_replaced {
+            *list = kept.into_iter().map(|(_, item)| item.clone().into()).collect();
+            return Ok(BTreeMap::new());
         }
         self.check_stored_keys(list, field)?;
         list.retain(|other| !gone.contains(&identity(other, field)));
