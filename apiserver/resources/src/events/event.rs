@@ -92,11 +92,11 @@ fn rename(object: &mut Value, names: impl Iterator<Item = (&'static str, &'stati
 
 fn check(object: &Value, causes: &mut Causes) {
     event::check(object, "reportingController", causes);
-    check_series(object, causes);
-    // An update may change none of the other fields, and the event may have been made in v1.
+    // A stored event may have been written in v1, so an update is only checked for what it changes.
     if !is_new(object) {
         return;
     }
+    check_series(object, causes);
     if !has(object, "eventTime") {
         check::required(causes, "eventTime", "");
     }
@@ -128,6 +128,9 @@ fn check_series(object: &Value, causes: &mut Causes) {
 }
 
 fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
+    if equal::changed(&event::INFO, "series", new, old) {
+        check_series(new, causes);
+    }
     for field in FIXED.iter().filter(|field| equal::changed(&event::INFO, field, new, old)) {
         let shown = if *field == "reportingComponent" { "reportingController" } else { field };
         check::invalid(causes, shown, at(new, field), "field is immutable");
