@@ -1,7 +1,9 @@
 use http::header;
 use keelstone_machinery::{
-    codec, meta,
-    schema::Schema,
+    codec,
+    field::quoted,
+    meta,
+    schema::{self, Schema},
     status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
@@ -59,7 +61,8 @@ pub(super) fn object_of(
         meta::set_gvk(&mut object, gvk);
     }
     codec::check_gvk(&object, gvk)?;
-    let warnings = schema.check_fields(&mut object, &decoded.duplicates, validation)?;
+    let duplicates = outside_unknown_fields(decoded.duplicates, &object, schema);
+    let warnings = schema.check_fields(&mut object, &duplicates, validation)?;
     // An empty or misplaced body must not replace an object.
     if context.info.verb == "update" && meta::name(&object).is_empty() {
         return Err(ApiStatus::bad_request(format!(
@@ -68,6 +71,19 @@ pub(super) fn object_of(
         )));
     }
     Ok((object, warnings))
+}
+
+/// Go skips an unknown field of a built-in kind without reading it, so it finds no duplicate there.
+fn outside_unknown_fields(mut duplicates: Vec<String>, object: &Value, schema: &Schema) -> Vec<String> {
+    if duplicates.is_empty() || schema.is_custom() {
+        return duplicates;
+    }
+    for unknown in schema::prune_to_paths(schema.gvk(), &mut object.clone()).unwrap_or_default() {
+        let message = format!("duplicate field {}", quoted(&unknown));
+        let start = message.strip_suffix('"').unwrap_or_default();
+        duplicates.retain(|one| !one.strip_prefix(start).is_some_and(|rest| rest.starts_with(['"', '.', '['])));
+    }
+    duplicates
 }
 
 /// The beginning of a body, for people: JSON as it is, all else in hexadecimal digits.
