@@ -1,5 +1,7 @@
 //! The tests for the intended differences of CRDs and custom objects.
 
+use std::collections::BTreeSet;
+
 use keelstone_machinery::meta;
 use serde_json::Value;
 
@@ -75,8 +77,11 @@ impl Mismatch<'_> {
             let has_float = |sent: &Value| {
                 sent.is_f64() || pointers(sent).iter().any(|at| sent.pointer(at).is_some_and(Value::is_f64))
             };
-            self.before.pointer(at).is_some_and(|stored| {
-                self.ours.pointer(at) == Some(stored)
+            // A rule compares sets regardless of their order.
+            let is_set = text(&cause["message"]).ends_with("self == oldSelf");
+            let sorted = |list: &Value| items(list).map(Value::to_string).collect::<BTreeSet<_>>();
+            self.before.pointer(at).zip(self.ours.pointer(at)).is_some_and(|(stored, ours)| {
+                (ours == stored || is_set && ours.is_array() && sorted(ours) == sorted(stored))
                     && self.step.body.pointer(at).is_some_and(|sent| has_float(sent) && sent != stored)
             })
         };
@@ -121,6 +126,17 @@ impl Mismatch<'_> {
             })
         };
         self.step.title.starts_with("apply") && items(&self.theirs["details"]["causes"]).any(counts_it)
+    }
+
+    /// Unlike [`Self::counts_idle_update`], this needs no earlier response in the same version.
+    pub(super) fn counts_pruned_change(&self) -> bool {
+        let is_pruned =
+            |at: &String| at.starts_with("/spec/") && self.ours.pointer(at).is_none() && self.is_undeclared(at);
+        self.step.title == "apply"
+            && is_custom(self.theirs)
+            && self.is_only_in(&[GENERATION])
+            && meta::generation(self.ours) == meta::generation(self.before)
+            && pointers(&self.step.body).iter().any(is_pruned)
     }
 
     pub(super) fn returns_pruned_field(&self) -> bool {

@@ -61,6 +61,27 @@ fn a_pruned_field_explains_only_an_immutable_field_above_it() {
 }
 
 #[test]
+fn a_whole_float_explains_only_an_immutable_set_with_the_same_items() {
+    let with = |set: Value| thing(&json!({}), &json!({"set": set}));
+    let (before, theirs) = (with(json!([2, 1])), invalid("spec.set", "failed rule: self == oldSelf"));
+    let is_excused = |sent, ours| is_intended_from(&before, &[], &step("update", &with(sent)), &with(ours), &theirs);
+    assert!(is_excused(json!([1, 2.0]), json!([1, 2])));
+    assert!(!is_excused(json!([1, 2]), json!([1, 2])) && !is_excused(json!([1, 3.0]), json!([1, 3])));
+}
+
+#[test]
+fn only_a_field_that_is_pruned_explains_another_generation() {
+    let schema = json!({"openAPIV3Schema": {"properties": {"spec": {"properties": {"size": {}}}}}});
+    let earlier = [step("create", &json!({"spec": {"versions": [{"schema": schema}]}}))];
+    let at = |generation: i64| thing(&json!({"generation": generation}), &json!({"size": 1}));
+    let before = thing(&json!({"generation": 1}), &json!({"size": 1, "of_another_version": 2}));
+    let is_excused =
+        |spec, ours| is_intended_from(&before, &earlier, &step("apply", &json!({"spec": spec})), &at(ours), &at(2));
+    assert!(is_excused(json!({"unknown": 1}), 1));
+    assert!(!is_excused(json!({"size": 1}), 1) && !is_excused(json!({"unknown": 1}), 3));
+}
+
+#[test]
 fn only_kubernetes_may_drop_ancient_changes_and_only_after_an_older_entry() {
     let with = |managers: &[(&str, &str)], others: usize| {
         let all = managers.iter().chain(std::iter::repeat_n(&("other", "2002"), others));
