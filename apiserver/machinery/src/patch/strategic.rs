@@ -88,25 +88,25 @@ impl Merger {
             retain_keys(original, patch, keys)?;
         }
         for (key, value) in patch {
-            if key == RETAIN_KEYS {
-                continue;
-            }
-            if let Some(name) = key.strip_prefix(DELETE_PRIMITIVES) {
-                let gone = value.as_array().ok_or("invalid patch format of primitive list")?;
-                let gone: BTreeSet<String> = gone.iter().map(Value::to_string).collect();
-                if let Some(Value::Array(list)) = original.get_mut(name) {
-                    let has_key = self.field(schema, name).is_some_and(|field| field.merge_key.is_some());
-                    if !has_key && list.iter().any(Value::is_object) {
-                        return Err(format!("{key} needs a list of primitive values; to change {name}, replace it"));
-                    }
-                    list.retain(|item| !gone.contains(&item.to_string()));
-                }
-            } else if let Some(name) = key.strip_prefix(ELEMENT_ORDER) {
+            if let Some(name) = key.strip_prefix(ELEMENT_ORDER) {
                 if !patch.contains_key(name) {
                     self.reorder_only(original, name, value, schema)?;
                 }
-            } else {
+            } else if key != RETAIN_KEYS && !key.starts_with(DELETE_PRIMITIVES) {
                 self.entry(original, patch, key, value, schema)?;
+            }
+        }
+        // A value that is both added and deleted is gone.
+        for (key, value) in patch {
+            let Some(name) = key.strip_prefix(DELETE_PRIMITIVES) else { continue };
+            let gone = value.as_array().ok_or("invalid patch format of primitive list")?;
+            let gone: BTreeSet<String> = gone.iter().map(Value::to_string).collect();
+            if let Some(Value::Array(list)) = original.get_mut(name) {
+                let has_key = self.field(schema, name).is_some_and(|field| field.merge_key.is_some());
+                if !has_key && list.iter().any(Value::is_object) {
+                    return Err(format!("{key} needs a list of primitive values; to change {name}, replace it"));
+                }
+                list.retain(|item| !gone.contains(&item.to_string()));
             }
         }
         Ok(())
@@ -131,6 +131,13 @@ impl Merger {
                 original.insert(key.to_owned(), zeros::always_written(field).unwrap_or_default());
             }
         }
+        let merged = self.field(schema, key).filter(|field| field.patch_merge);
+        let order = patch.get(&format!("{ELEMENT_ORDER}{key}"));
+        if let (Some(field), Value::Array(items), Some(Value::Array(order))) = (merged, value, order) {
+            if !follows_order(items, order, field) {
+                return Err(format!("the order of {key} in the patch doesn't match {ELEMENT_ORDER}{key}"));
+            }
+        }
         let is_replaced = matches!(schema, Schema::Struct(ty) if ty.is_replaced_by_patch(key));
         match (original.get_mut(key), value) {
             (Some(whole @ Value::Object(_)), Value::Object(_)) if is_replaced => {
@@ -139,12 +146,17 @@ impl Merger {
             }
             (Some(Value::Object(below)), Value::Object(patch)) => self.map(below, patch, self.below(schema, key)),
             (Some(Value::Array(list)), Value::Array(items)) => {
-                let Some(field) = self.field(schema, key).filter(|field| field.patch_merge) else {
+                let Some(field) = merged else {
                     list.clone_from(items);
                     return Ok(());
                 };
-                let before = self.list(list, items, field)?;
-                let order = match patch.get(&format!("{ELEMENT_ORDER}{key}")) {
+                let length = list.len();
+                let mut before = self.list(list, items, field)?;
+                // As in Kubernetes, one new item for each deleted one counts as having been at the end before.
+                if order.is_some() && field.merge_key.is_some() {
+                    before = indexes(list.iter().take(length), field);
+                }
+                let order = match order {
                     Some(order) => indexes(element_order(order, list, field)?, field),
                     // An item that is deleted and added again takes its new place.
                     None => indexes(items.iter().filter(|item| item.get(DIRECTIVE).is_none()), field),
@@ -153,7 +165,7 @@ impl Merger {
                 Ok(())
             }
             _ => {
-                let (mut value, order) = (value.clone(), patch.get(&format!("{ELEMENT_ORDER}{key}")));
+                let mut value = value.clone();
                 // As in Kubernetes, an ordered list keeps its nulls, which then stand for zero values.
                 if order.is_none() {
                     drop_nulls(&mut value);
@@ -306,6 +318,19 @@ fn indexes<'a>(list: impl IntoIterator<Item = &'a Value>, field: &FieldFacts) ->
         indexes.entry(identity(item, field)).or_insert(at);
     }
     indexes
+}
+
+/// True if `order` is empty, or names the items that a patch adds or changes in the same sequence.
+fn follows_order(items: &[Value], order: &[Value], field: &FieldFacts) -> bool {
+    let mut rest = order.iter();
+    let is_next = |item: &Value| match item.get(DIRECTIVE) {
+        Some(directive) => directive == "delete" || rest.len() > 0,
+        None => {
+            let key = identity(item, field);
+            rest.any(|named| identity(named, field) == key)
+        }
+    };
+    order.is_empty() || items.iter().all(is_next)
 }
 
 /// The items of an order for `list`.
