@@ -3,6 +3,7 @@
 pub mod admission;
 mod definition;
 mod design;
+mod directives;
 mod extras;
 mod focus;
 mod managers;

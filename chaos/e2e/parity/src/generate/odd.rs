@@ -1,6 +1,6 @@
 //! The values that nobody means to send: what templates, other languages and typing errors make.
 
-use rand::{rngs::StdRng, seq::IndexedRandom, Rng};
+use rand::{rngs::StdRng, seq::IndexedRandom};
 use serde_json::{json, Value};
 
 use super::{
@@ -84,27 +84,6 @@ fn empty(like: &Value) -> Value {
         Value::String(_) => json!(""),
         Value::Number(_) => json!(0),
         Value::Bool(_) | Value::Null => json!(false),
-    }
-}
-
-/// Adds one of the directives of a strategic merge patch.
-pub(super) fn direct(random: &mut StdRng, patch: &mut Value) {
-    let mut maps = pointers(patch);
-    maps.retain(|pointer| patch.pointer(pointer).is_some_and(Value::is_object));
-    maps.push("/metadata".into());
-    let Some(pointer) = maps.choose(random) else { return };
-    let Some(Value::Object(map)) = patch.pointer_mut(pointer) else { return };
-    let list = map.iter().find_map(|(name, value)| Some((name.clone(), value.as_array()?.clone())));
-    match (random.random_range(0..6), list) {
-        (0..=1, Some((name, list))) if list.iter().all(Value::is_string) => {
-            map.remove(&name);
-            map.insert(format!("$deleteFromPrimitiveList/{name}"), list.into());
-        }
-        (0..=2, Some((name, list))) => drop(map.insert(format!("$setElementOrder/{name}"), list.into())),
-        _ if pointer == "/metadata" => {}
-        (3, _) => drop(map.insert("$retainKeys".into(), map.keys().cloned().collect())),
-        (4, _) => drop(map.insert("$patch".into(), "replace".into())),
-        _ => drop(map.insert("$patch".into(), "delete".into())),
     }
 }
 

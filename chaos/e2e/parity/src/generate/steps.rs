@@ -10,6 +10,7 @@ use rand::{
 use serde_json::{json, Value};
 
 use super::{
+    directives,
     extras::Extras,
     focus::Focus,
     managers,
@@ -310,8 +311,10 @@ impl<'a> Steps<'a> {
 
     fn strategic_patch(&mut self, subresource: &str) -> Step {
         let mut body = self.body(subresource, Extent::Part);
-        if self.random.random_bool(0.5) {
-            odd::direct(&mut self.random, &mut body);
+        match (self.random.random_range(0..3), self.last.get(&self.name)) {
+            (0, _) => directives::add_one(&mut self.random, &mut body),
+            (1, Some(last)) => directives::add_orders(&mut self.random, &mut body, last),
+            _ => {}
         }
         self.write("strategic patch", "PATCH", subresource, STRATEGIC, body)
     }
