@@ -17,7 +17,7 @@ use crate::{
     generate::{self, pointers, remove},
     intended::{self, Mismatch},
     level::{Finding, Level, Verdict},
-    program::{Program, Step},
+    program::{Program, Step, NAMESPACE},
     script::Answer,
     server::{Server, Session},
     steps::is_timeout,
@@ -92,7 +92,8 @@ impl Pair<'_> {
     /// `suspect` is the index of the step at which an earlier run has differed. kube-apiserver then gets time before that
     /// step and after each deletion. Keelstone does not, so that a stale read of ours still shows.
     async fn compare(&self, program: &Program, name: &str, suspect: Option<usize>) -> io::Result<Verdict<Program>> {
-        let mut script = program.script(&format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed)));
+        let namespace = format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed));
+        let mut script = program.script(&namespace);
         let [mut ours, mut theirs] =
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
         let (mut codes, mut objects, mut definition) = (Vec::new(), BTreeMap::<String, Value>::new(), Value::Null);
@@ -137,9 +138,9 @@ impl Pair<'_> {
             let existing = ours.body.first().filter(|_| ours.code != 201);
             let name = existing.map(|object| object["details"]["name"].as_str().unwrap_or(meta::name(object)));
             // A conflict between managers names no object.
-            let is_meant = |key: &str| {
-                name == Some(key) || name == Some("") && step.line.split(['/', '?']).any(|part| part == key)
-            };
+            let line = step.line.replace(NAMESPACE, &namespace);
+            let is_meant =
+                |key: &str| name == Some(key) || name == Some("") && line.split(['/', '?']).any(|part| part == key);
             let before = objects.iter().find(|(key, _)| is_meant(key)).map_or(&Value::Null, |(_, object)| object);
             let mismatch = Mismatch {
                 step,

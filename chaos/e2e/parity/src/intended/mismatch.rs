@@ -421,6 +421,22 @@ impl Mismatch<'_> {
             && FOUND_AFTER_CONFLICTS.iter().any(|words| text(&self.ours["message"]).contains(words))
     }
 
+    pub(super) fn reads_empty_list_as_null(&self) -> bool {
+        let has_empty_list =
+            |step: &Step, at: &str| step.body.pointer(at).and_then(Value::as_array).is_some_and(Vec::is_empty);
+        let is_stored = |at: &str| {
+            self.before.pointer(at) == Some(&Value::Null) && self.earlier.iter().any(|step| has_empty_list(step, at))
+        };
+        let is_applied_again = |cause: &Value| {
+            let at = text(&cause["field"]).replace('.', "/");
+            has_empty_list(self.step, &at) && is_stored(&at)
+        };
+        let is_read = |operation: &Value| operation["from"].as_str().is_some_and(is_stored);
+        !is_custom(self.before)
+            && (self.codes == (200, 409) && all_causes(self.theirs, is_applied_again)
+                || items(&self.step.body).any(is_read))
+    }
+
     pub(super) fn is_only_in(&self, places: &[&str]) -> bool {
         self.differences.iter().all(|one| places.iter().any(|place| one.at.starts_with(place)))
     }

@@ -112,6 +112,8 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.takes_unchanged_field(),
         "An update that only writes an empty value or a whole number differently, also within an atomic field, does not \
          take over that field."),
+    (|m| m.reads_empty_list_as_null(),
+        "A stored empty list does not become null, so a JSON patch copies a list, and applying it again causes no conflict."),
     (|m| m.gives_headless_a_selector(),
         "A headless Service can get a selector without also getting a new `ipFamilyPolicy`."),
     (|m| m.gives_external_name_an_address(), "An update cannot give a Service both the type `ExternalName` and another `clusterIP`."),

@@ -70,10 +70,26 @@ fn a_whole_float_explains_only_an_immutable_set_with_the_same_items() {
 }
 
 #[test]
+fn only_a_stored_empty_list_explains_a_missing_conflict_or_another_copy() {
+    let with = |list: Value| json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "endpoints": list});
+    let (empty, full, null) = (with(json!([])), with(json!([{}])), with(Value::Null));
+    let conflict = json!({"code": 409, "details": {"causes": [{"field": ".endpoints"}]}});
+    let is_excused = |before, earlier, sent| {
+        is_intended_from(before, &[step("create", earlier)], &step("apply", sent), &empty, &conflict)
+    };
+    assert!(is_excused(&null, &empty, &empty));
+    assert!(
+        !is_excused(&full, &empty, &empty) && !is_excused(&null, &null, &empty) && !is_excused(&null, &empty, &full)
+    );
+    let copies = ["/endpoints", "/kind"].map(|from| json!([{"op": "copy", "from": from, "path": "/addressType"}]));
+    assert!(is_excused(&null, &empty, &copies[0]) && !is_excused(&null, &empty, &copies[1]));
+}
+
+#[test]
 fn only_a_field_that_is_pruned_explains_another_generation() {
     let schema = json!({"openAPIV3Schema": {"properties": {"spec": {"properties": {"size": {}}}}}});
     let earlier = [step("create", &json!({"spec": {"versions": [{"schema": schema}]}}))];
-    let at = |generation: i64| thing(&json!({"generation": generation}), &json!({"size": 1}));
+    let at = |generation: i64| thing(&json!({"uid": "u", "generation": generation}), &json!({"size": 1}));
     let before = thing(&json!({"generation": 1}), &json!({"size": 1, "of_another_version": 2}));
     let is_excused =
         |spec, ours| is_intended_from(&before, &earlier, &step("apply", &json!({"spec": spec})), &at(ours), &at(2));
