@@ -55,7 +55,10 @@ impl Leader {
         let hangs = move |path: &str| {
             *counts.lock().unwrap().entry(path.into()).and_modify(|count| *count += 1).or_insert(1) > REQUESTS_MAX
         };
-        Self { stop: world.controllers_through("one", ControllersConfig::default(), Arc::new(hangs)), requests }
+        // A cluster in which nodes wait for their turn to be tainted is not at rest.
+        let mut config = ControllersConfig::default();
+        (config.node_lifecycle.rates.normal, config.node_lifecycle.rates.secondary) = (f64::INFINITY, f64::INFINITY);
+        Self { stop: world.controllers_through("one", config, Arc::new(hangs)), requests }
     }
 
     /// Returns the paths that it has requested in a busy loop.
