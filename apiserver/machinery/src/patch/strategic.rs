@@ -324,6 +324,7 @@ fn indexes<'a>(list: impl IntoIterator<Item = &'a Value>, field: &FieldFacts) ->
 fn follows_order(items: &[Value], order: &[Value], field: &FieldFacts) -> bool {
     let mut rest = order.iter();
     let is_next = |item: &Value| match item.get(DIRECTIVE) {
+        // Kubernetes skips every directive while the order has items left, and after that only deletions.
         Some(directive) => directive == "delete" || rest.len() > 0,
         None => {
             let key = identity(item, field);
