@@ -163,8 +163,9 @@ impl Operator {
             let is_restore = |later: &Fault| {
                 matches!(later.kind, Kind::Step(Step::RestoreDirectory | Step::RestoreBucket | Step::RestoreAgain))
             };
-            self.take(step, all[at + 1..].iter().any(is_restore)).await.map_err(named)?;
+            // The run can end with this step, and the model must know if a disk was rolled back in it.
             self.site.shared.wish(Wish::Count(fault.kind));
+            self.take(step, all[at + 1..].iter().any(is_restore)).await.map_err(named)?;
         }
         self.check_growth()
     }
