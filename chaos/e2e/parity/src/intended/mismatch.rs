@@ -151,12 +151,14 @@ impl Mismatch<'_> {
             && BTreeSet::from_iter(ours) == BTreeSet::from_iter(theirs)
     }
 
-    /// Kubernetes returns the object, which is empty for an Event.
+    /// Kubernetes returns the object, which is empty if its deletion is not graceful. A real deletion returns a Status,
+    /// or the stored object for kinds such as Pod.
     pub(super) fn releases_in_dry_run(&self) -> bool {
         let has = |step: &Step, word| format!("{} {}", step.line, step.body).to_lowercase().contains(word);
+        let is_released = matches!(meta::finalizers(self.ours)[..], ["orphan" | "foregroundDeletion"]);
         self.codes == (200, 200)
             && has(self.step, "dryrun")
-            && self.ours["status"] == "Success"
+            && (self.ours["status"] == "Success" || is_released && meta::name(self.theirs).is_empty())
             && meta::kind(self.theirs) != "Status"
             && meta::finalizers(self.theirs).is_empty()
             && self.earlier.iter().any(|step| has(step, "orphan") || has(step, "foreground"))

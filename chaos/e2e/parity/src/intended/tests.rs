@@ -235,6 +235,11 @@ fn a_dry_run_is_excused_only_if_it_removes_the_garbage_collectors_last_finalizer
     let is_excused_for =
         |kind| is_intended_after(&orphaned, "delete", &dry, &json!({"status": "Success"}), &json!({"kind": kind}));
     assert!(is_excused_for("Event") && !is_excused_for("Status"));
+    let is_pod_excused = |finalizer: &str, name: &str| {
+        let ours = json!({"kind": "Pod", "metadata": {"name": "a", "finalizers": [finalizer]}});
+        is_intended_after(&orphaned, "delete", &dry, &ours, &json!({"kind": "Pod", "metadata": {"name": name}}))
+    };
+    assert!(is_pod_excused("orphan", "") && !is_pod_excused("orphan", "a") && !is_pod_excused("a/b", ""));
     assert!(
         !is_excused(&orphaned, &dry, &["a/b"])
             && !is_excused(&orphaned, &json!({}), &[])
