@@ -202,6 +202,11 @@ impl WorkerKeys {
             }
         }
         self.write_kubeconfigs(view)?;
+        let name = &self.who.machine.name;
+        if !view.settings.plan.serves_ingresses(name) {
+            // It is no longer renewed, and until it expires it can read the private keys of all Ingresses.
+            self.pki.remove(&pem(&subjects::ingress_file(name)))?;
+        }
         // Last, because the agent restarts for it.
         first.config.iter().try_for_each(|config| config.write(&self.pki))?;
         Ok(first)

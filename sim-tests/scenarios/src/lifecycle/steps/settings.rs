@@ -8,6 +8,7 @@ use keelstone_lifecycle::{
     config::{ClusterConfig, Section, FINALIZE_UPGRADE, INGRESS, KEYS},
     layout::CONFIG_DIR,
     master::{ConfigReader, MasterKeys},
+    pki::subjects::ingress_file,
     Role,
 };
 use serde_json::Value;
@@ -211,9 +212,14 @@ impl Operator {
                 if running != config.flags_of(role) || machine.process().is_none() {
                     return Err(differs(format!("{name} runs with {running:?}, and {master} has {config:?}")));
                 }
-                let view = || json_among_keys(&machine, role, "cluster.json");
-                if role == Role::Worker && view()["settings"]["plan"]["ingress"] != has_ingress {
-                    return Err(differs(format!("whether {name} serves Ingresses is not as in {config:?}")));
+                let follows_ingress = || {
+                    json_among_keys(&machine, role, "cluster.json")["settings"]["plan"]["ingress"] == has_ingress
+                        && machine.pki(role).has(&format!("{}.pem", ingress_file(name))) == has_ingress
+                };
+                if role == Role::Worker && !follows_ingress() {
+                    return Err(differs(format!(
+                        "the Ingress setting or certificate of {name} is not as in {config:?}"
+                    )));
                 }
             }
         }
