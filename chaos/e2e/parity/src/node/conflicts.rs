@@ -41,7 +41,9 @@ fn avoid_intended_differences(spec: &mut Value) {
     if !writes_variables {
         edit_containers(spec, |container| remove(container, "/env/0/valueFrom/fileKeyRef/optional"));
     }
-    if spec["resources"]["limits"]["cpu"].is_string() && spec["containers"][0]["resources"]["limits"]["cpu"].is_null() {
+    // The volume shows the resources of the container `a`.
+    let has_cpu_limit = |owner: &Value| owner["resources"]["limits"]["cpu"].is_string();
+    if has_cpu_limit(spec) && !items(&spec["containers"]).any(|one| one["name"] == "a" && has_cpu_limit(one)) {
         let files = items_mut(spec.get_mut("volumes")).flat_map(|one| items_mut(one.pointer_mut("/downwardAPI/items")));
         for resource in files.filter_map(|file| file.pointer_mut("/resourceFieldRef/resource")) {
             *resource = json!("requests.cpu");

@@ -33,11 +33,12 @@ pub(super) const REJECTED: &str = "A rejected pod's status stays as it is.";
 const LAST_PROBED: &str =
     "A restart rule keeps the sandbox if a failed probe stops the last running container of a pod.";
 const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
+const ENDED: &str = "A container that is stopped because its pod has failed never triggers `RestartAllContainers`.";
 const KEPT_LOGS: &str = "A container's last two logs stay readable until its pod is deleted.";
 const MISSING_KEY: &str = "A `subPath` that names a missing key is an empty directory outside its volume.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 15] = [
+pub const INTENDED: [&str; 16] = [
     PULL,
     WORDS,
     NEVER_RAN,
@@ -51,6 +52,7 @@ pub const INTENDED: [&str; 15] = [
     EPHEMERAL,
     LAST_PROBED,
     STOPPED,
+    ENDED,
     KEPT_LOGS,
     MISSING_KEY,
 ];
@@ -171,6 +173,7 @@ impl State {
         if self.pod["status"]["phase"] == "Failed" {
             theirs.fail_conditions();
             theirs.take_waiting(ours);
+            theirs.take_completed(ours);
         }
         theirs.take_removed_logs(ours);
         // [`MISSING_KEY`].
@@ -216,6 +219,24 @@ impl State {
                 && status["state"]["terminated"]["reason"] == "ContainerStatusUnknown"
             {
                 status["state"] = own["state"].clone();
+            }
+        }
+    }
+
+    /// [`ENDED`]: a kubelet removes the init containers that have completed, and then finds neither them nor their logs.
+    fn take_completed(&mut self, ours: &Self) {
+        let both = items_mut(self.pod["status"].get_mut("initContainerStatuses"))
+            .zip(items(&ours.pod["status"]["initContainerStatuses"]));
+        let ended_as = |status: &Value, state: &str, reason: &str| status[state]["terminated"]["reason"] == reason;
+        for (status, own) in both {
+            let is_lost = ended_as(status, "state", "ContainerStatusUnknown")
+                && ended_as(status, "lastState", "RestartingAllContainers");
+            if is_lost && ended_as(own, "state", "Completed") {
+                for field in ["state", "lastState", "restartCount"] {
+                    status[field] = own[field].clone();
+                }
+                let name = text(&own["name"]);
+                self.outcome.get_mut(name).into_iter().for_each(|log| log.clone_from(&ours.outcome[name]));
             }
         }
     }
@@ -466,6 +487,22 @@ mod tests {
             assert_eq!(late.to_value(), early.completed_by(&late).to_value());
             assert_ne!(early.to_value(), late.completed_by(&early).to_value());
         }
+    }
+
+    #[test]
+    fn only_the_kubelet_may_lose_a_completed_init_container_and_only_of_a_failed_pod() {
+        let with = |phase: &str, [reason, last]: [&str; 2]| {
+            let [ended, last] = [reason, last].map(|reason| json!({"terminated": {"reason": reason}}));
+            let statuses = json!([{"name": "quick", "state": ended, "lastState": last, "restartCount": 0}]);
+            state(json!({"status": {"phase": phase, "initContainerStatuses": statuses}}))
+        };
+        let is_same = |phase, ours, theirs| {
+            let ours = with(phase, ours);
+            ours.to_value() == with(phase, theirs).completed_by(&ours).to_value()
+        };
+        let (kept, lost) = (["Completed", "Error"], ["ContainerStatusUnknown", "RestartingAllContainers"]);
+        assert!(is_same("Failed", kept, lost) && !is_same("Failed", lost, kept) && !is_same("Running", kept, lost));
+        assert!(!is_same("Failed", kept, ["ContainerStatusUnknown", "Error"]));
     }
 
     #[test]
