@@ -1,14 +1,14 @@
 //! Removes from a sampled pod what does not go with the rest of it. `pods.yaml` chooses each field independently.
 
-use serde_json::{json, Value};
+use serde_json::Value;
 
-use super::program::{edit_containers, items_mut};
+use super::program::edit_containers;
 use crate::{generate::remove, plain::items};
 
 pub(super) fn resolve(spec: &mut Value) {
     make_valid(spec);
     avoid_shared_ports(spec);
-    avoid_intended_differences(spec);
+    avoid_optional_files(spec);
 }
 
 /// The API server would reject these combinations.
@@ -35,18 +35,10 @@ fn avoid_shared_ports(spec: &mut Value) {
     }
 }
 
-/// docs/concepts/nodes.md lists both.
-fn avoid_intended_differences(spec: &mut Value) {
+/// A kubelet does not start the container if the file is missing; docs/concepts/nodes.md lists that.
+fn avoid_optional_files(spec: &mut Value) {
     let writes_variables = items(&spec["initContainers"]).any(|init| init["command"].to_string().contains("variables"));
     if !writes_variables {
         edit_containers(spec, |container| remove(container, "/env/0/valueFrom/fileKeyRef/optional"));
-    }
-    // The volume shows the resources of the container `a`.
-    let has_cpu_limit = |owner: &Value| owner["resources"]["limits"]["cpu"].is_string();
-    if has_cpu_limit(spec) && !items(&spec["containers"]).any(|one| one["name"] == "a" && has_cpu_limit(one)) {
-        let files = items_mut(spec.get_mut("volumes")).flat_map(|one| items_mut(one.pointer_mut("/downwardAPI/items")));
-        for resource in files.filter_map(|file| file.pointer_mut("/resourceFieldRef/resource")) {
-            *resource = json!("requests.cpu");
-        }
     }
 }

@@ -35,10 +35,11 @@ const LAST_PROBED: &str =
 const STOPPED: &str = "A container that is stopped to be restarted never triggers `RestartAllContainers`.";
 const ENDED: &str = "A container that is stopped because its pod has failed never triggers `RestartAllContainers`.";
 const KEPT_LOGS: &str = "A container's last two logs stay readable until its pod is deleted.";
+const POD_LIMIT: &str = "For a container without a limit, a downward API volume has the pod's limit, as variables do.";
 const MISSING_KEY: &str = "A `subPath` that names a missing key is an empty directory outside its volume.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 16] = [
+pub const INTENDED: [&str; 17] = [
     PULL,
     WORDS,
     NEVER_RAN,
@@ -54,6 +55,7 @@ pub const INTENDED: [&str; 16] = [
     STOPPED,
     ENDED,
     KEPT_LOGS,
+    POD_LIMIT,
     MISSING_KEY,
 ];
 
@@ -176,6 +178,7 @@ impl State {
             theirs.take_completed(ours);
         }
         theirs.take_removed_logs(ours);
+        theirs.take_pod_limit(ours);
         // [`MISSING_KEY`].
         for files in theirs.views.values_mut().filter_map(|view| view.get_mut("files")?.as_object_mut()) {
             files.retain(|path, _| !path.ends_with("/missing"));
@@ -193,6 +196,29 @@ impl State {
                 || has_restarted_with_all && read["refusal"].is_string();
             if is_removed && own["log"].is_string() {
                 read.clone_from(own);
+            }
+        }
+    }
+
+    /// [`POD_LIMIT`], for the file `cpu`, which shows the container `a`. A resize can add the pod's limit.
+    fn take_pod_limit(&mut self, ours: &Self) {
+        let (spec, has_one) = (&ours.pod["spec"], |owner: &Value| owner["resources"]["limits"]["cpu"].is_string());
+        let shows_limit = items(&spec["volumes"])
+            .flat_map(|volume| items(&volume["downwardAPI"]["items"]))
+            .any(|file| file["resourceFieldRef"]["resource"] == "limits.cpu");
+        if !shows_limit || !has_one(spec) || items(&spec["containers"]).any(|one| one["name"] == "a" && has_one(one)) {
+            return;
+        }
+        for (view, own) in self.views.values_mut().zip(ours.views.values()) {
+            let files = view.get_mut("files").and_then(Value::as_object_mut).into_iter().flatten();
+            // The paths have the name of the volume's current version, which differs.
+            let content = own["files"]
+                .as_object()
+                .into_iter()
+                .flatten()
+                .find_map(|(path, file)| file.get("content").filter(|_| path.ends_with("/cpu")));
+            for (_, file) in files.filter(|(path, _)| path.ends_with("/cpu")) {
+                file.get_mut("content").zip(content).into_iter().for_each(|(to, from)| to.clone_from(from));
             }
         }
     }
@@ -503,6 +529,23 @@ mod tests {
         let (kept, lost) = (["Completed", "Error"], ["ContainerStatusUnknown", "RestartingAllContainers"]);
         assert!(is_same("Failed", kept, lost) && !is_same("Failed", lost, kept) && !is_same("Running", kept, lost));
         assert!(!is_same("Failed", kept, ["ContainerStatusUnknown", "Error"]));
+    }
+
+    #[test]
+    fn only_the_pods_limit_excuses_the_limit_in_a_volume() {
+        let is_same = |of_pod: &Value, of_container: &Value, resource: &str| {
+            let volume = json!({"downwardAPI": {"items": [{"resourceFieldRef": {"resource": resource}}]}});
+            let containers = json!([{"name": "b"}, {"name": "a", "resources": of_container}]);
+            let spec = json!({"resources": of_pod, "containers": containers, "volumes": [volume]});
+            let [ours, theirs] = ["1", "2"].map(|cpu| State {
+                views: [("b".into(), json!({"files": {format!("/v/..{cpu}/cpu"): {"content": cpu}}}))].into(),
+                ..state(json!({"spec": spec, "status": {}}))
+            });
+            ours.to_value() == theirs.completed_by(&ours).to_value()
+        };
+        let (limit, none) = (json!({"limits": {"cpu": "1"}}), Value::Null);
+        assert!(is_same(&limit, &none, "limits.cpu") && !is_same(&limit, &none, "requests.cpu"));
+        assert!(!is_same(&none, &none, "limits.cpu") && !is_same(&limit, &limit, "limits.cpu"));
     }
 
     #[test]
