@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::{
     memory::{ContainerMemory, PodMemory, ProbeState},
-    resize::{change, of_pod, Change},
+    resize::Change,
     spec::{bounded, ephemerals, own_grace_s, sidecar_place},
     view::{is_changed, is_sidecar, newest, restart_policy, Next, View},
 };
@@ -286,12 +286,8 @@ impl Planner<'_> {
     fn replace(&self, container: &Container, plan: &mut Plan) {
         let Some(run) = self.view.newest(&container.name).filter(|c| c.is_running()) else { return };
         let verdict = |of: fn(&ContainerMemory) -> ProbeState| self.view.memory(&run.name).map(of);
-        let resize = self.view.memory.allocation.as_ref().and_then(|allocation| {
-            let own =
-                allocation.actual.get(&run.id).map(|actual| change(container, container.resources.as_ref(), actual));
-            own.max(allocation.actual_of_pod(&run.id).map(|actual| change(container, of_pod(self.view.pod), actual)))
-        });
-        let resize = resize.unwrap_or(Change::None);
+        let allocation = self.view.memory.allocation.as_ref();
+        let resize = allocation.map_or(Change::None, |allocation| allocation.change(&run.id, self.view.pod, container));
         let has_new_image = is_changed(self.view.pod, container, run);
         let (what, probe) = if has_new_image {
             ("definition changed", &None)

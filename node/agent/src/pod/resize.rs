@@ -47,8 +47,19 @@ impl Allocation {
     }
 
     /// The resources of the whole pod under which a run was started or last resized.
-    pub(super) fn actual_of_pod(&self, id: &str) -> Option<&ResourceRequirements> {
+    fn actual_of_pod(&self, id: &str) -> Option<&ResourceRequirements> {
         self.actual.get(&format!("{id}{OF_POD}"))
+    }
+
+    /// What a run needs to get the resources of its container and of its pod.
+    pub(super) fn change(&self, id: &str, pod: &Pod, container: &Container) -> Change {
+        let Some(actual) = self.actual.get(id) else { return Change::None };
+        let (own, actual_of_pod) = (container.resources.clone().unwrap_or_default(), self.actual_of_pod(id));
+        let for_pod = actual_of_pod.map_or(Change::None, |actual| change(container, of_pod(pod), actual));
+        // Of the pod's resources, only a limit that the container inherits is a reason to restart it.
+        let before = with_pod_limits(actual.clone(), actual_of_pod.or(of_pod(pod)));
+        let at_most = change(container, Some(&with_pod_limits(own.clone(), of_pod(pod))), &before).max(Change::InPlace);
+        change(container, Some(&own), actual).max(for_pod).min(at_most)
     }
 
     /// The resources of the whole pod, if it has any: given, and in force.
@@ -133,11 +144,14 @@ pub(super) enum Change {
     Restart,
 }
 
-pub(super) fn change(
-    container: &Container,
-    given: Option<&ResourceRequirements>,
-    actual: &ResourceRequirements,
-) -> Change {
+fn with_pod_limits(mut own: ResourceRequirements, of_pod: Option<&ResourceRequirements>) -> ResourceRequirements {
+    for (name, limit) in of_pod.iter().flat_map(|resources| resources.limits.iter().flatten()) {
+        own.limits.get_or_insert_default().entry(name.clone()).or_insert_with(|| limit.clone());
+    }
+    own
+}
+
+fn change(container: &Container, given: Option<&ResourceRequirements>, actual: &ResourceRequirements) -> Change {
     let given = given.cloned().unwrap_or_default();
     let amount = |of: &Option<BTreeMap<String, Quantity>>, name: &str| of.as_ref().and_then(|of| of.get(name).cloned());
     let differs = |name: &&str| {
@@ -196,6 +210,29 @@ mod tests {
         assert_eq!(change(&own, of_pod(&after), allocation.actual_of_pod("run").unwrap()), Change::InPlace);
         allocation.actuate("run", &after, &own);
         assert_eq!(allocation.actual_of_pod("run"), of_pod(&after));
+    }
+
+    #[test]
+    fn a_resize_of_the_pod_restarts_a_container_only_for_a_limit_that_it_inherits() {
+        let memory = |side: &str, amount: &str| json!({side: {"memory": amount}});
+        for (own, of_pod, expected) in [
+            (json!({}), memory("limits", "2Gi"), Change::Restart),
+            (json!({}), memory("requests", "2Gi"), Change::InPlace),
+            (json!({}), json!({"limits": {"cpu": "1"}}), Change::InPlace),
+            (memory("limits", "1Gi"), memory("limits", "2Gi"), Change::InPlace),
+            (memory("limits", "1Gi"), json!(null), Change::None),
+        ] {
+            let own = container(own);
+            let [before, after]: [Pod; 2] = [&json!(null), &of_pod].map(|resources| {
+                serde_json::from_value(json!({"spec": {"containers": [own], "resources": resources}})).unwrap()
+            });
+            let mut allocation = Allocation { given: asked(&before), ..Allocation::default() };
+            allocation.actuate("run", &before, &own);
+            allocation.grant(&after);
+            assert_eq!(allocation.change("run", &after, &own), expected, "{of_pod}");
+            allocation.actuate("run", &after, &own);
+            assert_eq!(allocation.change("run", &after, &own), Change::None, "{of_pod}");
+        }
     }
 
     #[test]
