@@ -64,7 +64,7 @@ static REWORDED: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// What differs between any two runs, and what stands for it.
-static RANDOM: LazyLock<[(Regex, &str); 7]> = LazyLock::new(|| {
+static RANDOM: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
     [
         (r"\d{4}-\d\d-\d\dT[\d:]+Z", "TIME"),
         (r"\d{4}-\d\d-\d\dT[\d:]+\.\d{9}Z", "EXACT_TIME"),
@@ -74,6 +74,8 @@ static RANDOM: LazyLock<[(Regex, &str); 7]> = LazyLock::new(|| {
         // The directory with the current version of a volume's files.
         (r"\.\.\d[\d_.]*", "..VERSION"),
         (r"\bw[12]\b", "NODE"),
+        // The runtime's errors name the directory in which a node has prepared a `subPath`.
+        (r"/(kubelet/pods/UID/volume-subpaths/[\w-]+|pods/UID/subpaths)/", "/SUBPATHS/"),
     ]
     .map(|(pattern, mask)| (pattern_of(pattern), mask))
 });
