@@ -18,6 +18,11 @@ pub fn amount(resources: Option<&ResourceRequirements>, side: Side, resource: &s
     Quantity::parse(&list.get(resource)?.0).ok().map(|q| i128::from(q.milli()))
 }
 
+/// A container's own limit, or else its pod's. Zero means no limit.
+pub(crate) fn limit(own: Option<&ResourceRequirements>, of_pod: Option<&ResourceRequirements>, resource: &str) -> i128 {
+    [own, of_pod].into_iter().filter_map(|of| amount(of, Side::Limits, resource)).find(|limit| *limit > 0).unwrap_or(0)
+}
+
 /// Resources that a pod can have as a whole.
 pub(crate) fn is_of_pods(resource: &str) -> bool {
     matches!(resource, "cpu" | "memory") || resource.starts_with("hugepages-")

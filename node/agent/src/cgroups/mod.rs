@@ -108,10 +108,7 @@ pub fn remove(driver: Driver, parent: &str, uid: &str) {
 /// A container's own limits. One without gets the pod's: it cannot use more anyway, and programs read them.
 pub fn limits_of(spec: &PodSpec, container: &Container) -> Limits {
     let own = container.resources.as_ref();
-    let limit = |resource: &str| {
-        let given = |r| amounts::amount(r, amounts::Side::Limits, resource).filter(|amount| *amount > 0);
-        given(own).or_else(|| given(spec.resources.as_ref())).unwrap_or(0)
-    };
+    let limit = |resource| amounts::limit(own, spec.resources.as_ref(), resource);
     let request = amounts::amount(own, amounts::Side::Requests, "cpu").unwrap_or_else(|| limit("cpu"));
     Limits {
         cpu_shares: cpu_shares(request),

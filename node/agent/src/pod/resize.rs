@@ -3,13 +3,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use k8s_openapi::{
-    api::core::v1::{Container, Pod, ResourceRequirements},
-    apimachinery::pkg::api::resource::Quantity,
-};
+use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
 use serde::{Deserialize, Serialize};
 
-use crate::runtime::SandboxState;
+use crate::{
+    cgroups::amounts::{amount, limit, Side},
+    runtime::SandboxState,
+};
 
 /// The resources that a running container can get more or less of.
 const ELASTIC: [&str; 2] = ["cpu", "memory"];
@@ -54,12 +54,22 @@ impl Allocation {
     /// What a run needs to get the resources of its container and of its pod.
     pub(super) fn change(&self, id: &str, pod: &Pod, container: &Container) -> Change {
         let Some(actual) = self.actual.get(id) else { return Change::None };
-        let (own, actual_of_pod) = (container.resources.clone().unwrap_or_default(), self.actual_of_pod(id));
-        let for_pod = actual_of_pod.map_or(Change::None, |actual| change(container, of_pod(pod), actual));
+        let (own, actual_of_pod) = (container.resources.as_ref(), self.actual_of_pod(id));
+        if !differs(own, actual) && !actual_of_pod.is_some_and(|actual| differs(of_pod(pod), actual)) {
+            return Change::None;
+        }
         // Of the pod's resources, only a limit that the container inherits is a reason to restart it.
-        let before = with_pod_limits(actual.clone(), actual_of_pod.or(of_pod(pod)));
-        let at_most = change(container, Some(&with_pod_limits(own.clone(), of_pod(pod))), &before).max(Change::InPlace);
-        change(container, Some(&own), actual).max(for_pod).min(at_most)
+        let restarts = container.resize_policy.iter().flatten().any(|policy| {
+            let name = &policy.resource_name;
+            let amounts = |own, of_pod| (amount(own, Side::Requests, name).unwrap_or(0), limit(own, of_pod, name));
+            policy.restart_policy == "RestartContainer"
+                && amounts(own, of_pod(pod)) != amounts(Some(actual), actual_of_pod.or(of_pod(pod)))
+        });
+        if restarts {
+            Change::Restart
+        } else {
+            Change::InPlace
+        }
     }
 
     /// The resources of the whole pod, if it has any: given, and in force.
@@ -137,37 +147,21 @@ pub(crate) fn allocated(pod: Arc<Pod>, allocation: Option<&Allocation>) -> Arc<P
 }
 
 /// The step for a running container whose resources differ from the resources that it should have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     None,
     InPlace,
     Restart,
 }
 
-fn with_pod_limits(mut own: ResourceRequirements, of_pod: Option<&ResourceRequirements>) -> ResourceRequirements {
-    for (name, limit) in of_pod.iter().flat_map(|resources| resources.limits.iter().flatten()) {
-        own.limits.get_or_insert_default().entry(name.clone()).or_insert_with(|| limit.clone());
-    }
-    own
-}
-
-fn change(container: &Container, given: Option<&ResourceRequirements>, actual: &ResourceRequirements) -> Change {
-    let given = given.cloned().unwrap_or_default();
-    let amount = |of: &Option<BTreeMap<String, Quantity>>, name: &str| of.as_ref().and_then(|of| of.get(name).cloned());
-    let differs = |name: &&str| {
-        amount(&given.requests, name) != amount(&actual.requests, name)
-            || amount(&given.limits, name) != amount(&actual.limits, name)
-    };
-    let changed: Vec<&str> = ELASTIC.into_iter().filter(differs).collect();
-    let restarts = |name: &&str| {
-        let policy = container.resize_policy.iter().flatten().find(|policy| policy.resource_name == **name);
-        policy.is_some_and(|policy| policy.restart_policy == "RestartContainer")
-    };
-    match changed.is_empty() {
-        true => Change::None,
-        false if changed.iter().any(restarts) => Change::Restart,
-        false => Change::InPlace,
-    }
+/// Compares the notation too, as [`Allocation::is_changing`] does: otherwise such a resize would never complete.
+fn differs(given: Option<&ResourceRequirements>, actual: &ResourceRequirements) -> bool {
+    ELASTIC.into_iter().any(|name| {
+        let [given, actual] = [given, Some(actual)].map(|of| {
+            [of.and_then(|of| of.requests.as_ref()?.get(name)), of.and_then(|of| of.limits.as_ref()?.get(name))]
+        });
+        given != actual
+    })
 }
 
 #[cfg(test)]
@@ -185,31 +179,17 @@ mod tests {
     #[test]
     fn a_container_is_changed_as_its_policy_says() {
         let before = json!({"requests": {"cpu": "1", "memory": "1Gi"}, "limits": {"cpu": "2"}});
-        let actual = container(before.clone()).resources.unwrap();
+        let (mut allocation, pod) = (Allocation::default(), Pod::default());
+        allocation.actuate("run", &pod, &container(before.clone()));
         for (resources, expected) in [
             (before, Change::None),
             (json!({"requests": {"cpu": "2", "memory": "1Gi"}, "limits": {"cpu": "2"}}), Change::InPlace),
             (json!({"requests": {"cpu": "1", "memory": "1Gi"}}), Change::InPlace),
+            (json!({"requests": {"cpu": "1", "memory": "1073741824"}, "limits": {"cpu": "2"}}), Change::InPlace),
             (json!({"requests": {"cpu": "2", "memory": "2Gi"}, "limits": {"cpu": "2"}}), Change::Restart),
         ] {
-            let container = container(resources.clone());
-            assert_eq!(change(&container, container.resources.as_ref(), &actual), expected, "{resources}");
+            assert_eq!(allocation.change("run", &pod, &container(resources.clone())), expected, "{resources}");
         }
-    }
-
-    #[test]
-    fn a_run_lacks_the_resources_that_its_pod_gets_later() {
-        let own = container(json!({}));
-        let pod = |resources| -> Pod {
-            serde_json::from_value(json!({"spec": {"containers": [own], "resources": resources}})).unwrap()
-        };
-        let (before, after) = (pod(json!(null)), pod(json!({"limits": {"cpu": "1"}})));
-        let mut allocation = Allocation { given: asked(&before), ..Allocation::default() };
-        allocation.actuate("run", &before, &own);
-        allocation.grant(&after);
-        assert_eq!(change(&own, of_pod(&after), allocation.actual_of_pod("run").unwrap()), Change::InPlace);
-        allocation.actuate("run", &after, &own);
-        assert_eq!(allocation.actual_of_pod("run"), of_pod(&after));
     }
 
     #[test]
@@ -217,6 +197,7 @@ mod tests {
         let memory = |side: &str, amount: &str| json!({side: {"memory": amount}});
         for (own, of_pod, expected) in [
             (json!({}), memory("limits", "2Gi"), Change::Restart),
+            (memory("limits", "0"), memory("limits", "2Gi"), Change::Restart),
             (json!({}), memory("requests", "2Gi"), Change::InPlace),
             (json!({}), json!({"limits": {"cpu": "1"}}), Change::InPlace),
             (memory("limits", "1Gi"), memory("limits", "2Gi"), Change::InPlace),
