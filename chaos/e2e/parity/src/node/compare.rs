@@ -11,9 +11,10 @@ use serde_json::{json, Value};
 use super::{
     cluster::{Cluster, OUR_NODE, THEIR_NODE},
     generate,
+    intended::REJECTED,
     program::{Program, Step, CONTAINERS},
     run::Run,
-    state::{State, REJECTED},
+    state::State,
 };
 use crate::{
     alike::Difference,

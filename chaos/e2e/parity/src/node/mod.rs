@@ -8,11 +8,14 @@ mod cluster;
 mod compare;
 mod conflicts;
 mod generate;
+mod intended;
 mod process;
 mod program;
 mod run;
 mod state;
+#[cfg(test)]
+mod tests;
 
 pub use compare::Nodes;
+pub use intended::INTENDED;
 pub use program::Program;
-pub use state::INTENDED;
