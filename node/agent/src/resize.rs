@@ -77,6 +77,19 @@ impl Worker {
         Some(Refusal { is_final: lacks_room(&empty).is_some(), message })
     }
 
+    /// For the start of a container: a resize that no running container took in place has not reached the pod's cgroup.
+    pub(crate) async fn resize_pod(&self, snapshot: &PodSnapshot) {
+        let may_be_resized = snapshot.pod.metadata.generation > Some(1);
+        // The pod must not shrink before a running container, whose own resize or restart sets the cgroup later.
+        let is_changing = |allocation: &Allocation| allocation.is_changing(&snapshot.sandboxes);
+        if !may_be_resized || lock(&self.memory).allocation.as_ref().is_some_and(is_changing) {
+            return;
+        }
+        if let Err(error) = self.shared.runtime.resize_pod(&snapshot.pod).await {
+            tracing::warn!(%error, "failed to set pod-level cgroup limits");
+        }
+    }
+
     pub(crate) async fn resize_container(
         &self,
         snapshot: &PodSnapshot,

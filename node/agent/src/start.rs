@@ -82,6 +82,7 @@ impl Worker {
             }
             Err(error) => return Err(self.not_started(pod, &container, attempt, &error)),
         };
+        self.resize_pod(snapshot).await;
         if hurry.came() {
             return Ok(());
         }

@@ -397,6 +397,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// Sends a container SIGTERM and kills it after `grace`. Idempotent.
     async fn stop_container(&self, id: &str, grace: Duration) -> Result<(), RuntimeError>;
 
+    /// Gives a pod's own cgroup the CPU and memory that the pod has now. A runtime without cgroups does nothing.
+    async fn resize_pod(&self, _pod: &Pod) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
     /// Gives a running container the CPU and memory that `container` has now, and its pod room for it.
     async fn resize_container(&self, _id: &str, _pod: &Pod, _container: &Container) -> Result<(), RuntimeError> {
         Err(RuntimeError::Refused(format!("the {} runtime does not resize containers", self.name())))

@@ -61,6 +61,26 @@ async fn pods_together_have_what_is_not_reserved_and_best_effort_weighs_least() 
 }
 
 #[tokio::test]
+async fn a_pods_cgroup_follows_a_resize_that_restarts_its_container() {
+    let Some(world) = World::new() else { return };
+    let _agent = world.agent().await;
+    let resources = |memory_mib: u64| json!({"limits": {"memory": format!("{memory_mib}Mi")}});
+    let policy = json!([{"resourceName": "memory", "restartPolicy": "RestartContainer"}]);
+    let container = with(shell("sleep 1000"), json!({"resources": resources(32), "resizePolicy": policy}));
+    world.pod("web", json!({"containers": [container], "terminationGracePeriodSeconds": 1}));
+    world.phase("web", "Running").await;
+
+    let mut pod = world.api.get("pods", "default", "web").unwrap();
+    pod["spec"]["containers"][0]["resources"] = resources(64);
+    pod["metadata"]["generation"] = 2.into();
+    let (parent, uid) = (world.bed.containerd.cgroup_parent(), pod["metadata"]["uid"].as_str().unwrap());
+    let cgroup = Driver::Cgroupfs.of_pod(&parent, Qos::Burstable, uid);
+    world.api.put("pods", pod);
+    world.until("restarted", || world.container("web")["restartCount"] == 1).await;
+    assert_eq!(number(&cgroup, "memory", ["memory.limit_in_bytes", "memory.max"]), Some(64 << 20));
+}
+
+#[tokio::test]
 async fn the_runtime_is_told_the_pods_annotations_and_size() {
     let Some(world) = World::new() else { return };
     let _agent = world.agent().await;

@@ -11,7 +11,7 @@ use super::{
     pb, CriRuntime, Earlier,
 };
 use crate::{
-    cgroups::{self, PodCgroup},
+    cgroups,
     images::ImageName,
     runtime::{ContainerSpec, Runtime, RuntimeError, SandboxSpec},
 };
@@ -118,15 +118,14 @@ impl CriRuntime {
             );
             return Err(RuntimeError::Refused(said));
         }
-        let uid = pod.metadata.uid.clone().unwrap_or_default();
         // A pod has to grow before its containers, and cannot shrink before them.
-        let grown = self.set_cgroup(&uid, &PodCgroup::of(pod)).await;
+        let grown = self.resize_pod(pod).await;
         let linux = Some(messages::resources(&limits));
         let request = pb::UpdateContainerResourcesRequest { container_id: bare(id).to_owned(), linux };
         self.call("update_container", CALL, self.runtime().update_container_resources(request)).await?;
         match grown {
             Ok(()) => Ok(()),
-            Err(_) => self.set_cgroup(&uid, &PodCgroup::of(pod)).await,
+            Err(_) => self.resize_pod(pod).await,
         }
     }
 

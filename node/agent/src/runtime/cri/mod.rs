@@ -37,7 +37,7 @@ use super::{
     ContainerSpec, ExecOutput, Layers, Runtime, RuntimeError, SandboxSpec, SandboxState, StreamRequest, StreamServer,
 };
 use crate::{
-    cgroups::{self, Driver, Limits, Qos},
+    cgroups::{self, Driver, Limits, PodCgroup, Qos},
     constants::{CRI_ANSWER_BYTES_MAX, EXEC_BYTES_MAX},
     images::ImageStore,
     metrics::RuntimeCalls,
@@ -228,6 +228,10 @@ impl Runtime for CriRuntime {
             self.call("stop_container", grace.saturating_add(CALL), self.runtime().stop_container(request)).await,
         )
         .map(drop)
+    }
+
+    async fn resize_pod(&self, pod: &Pod) -> Result<(), RuntimeError> {
+        self.set_cgroup(pod.metadata.uid.as_deref().unwrap_or_default(), &PodCgroup::of(pod)).await
     }
 
     async fn resize_container(&self, id: &str, pod: &Pod, container: &Container) -> Result<(), RuntimeError> {
