@@ -357,7 +357,7 @@ MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
 ## Options: MADSIM="--seed 7"
 madsim: deps-build
 	@export RUSTFLAGS="--cfg madsim --cfg tokio_unstable" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/madsim && \
-		cargo run -q -p keelstone-interleavings -- $(MADSIM) && cargo test -q -p keelstone-interleavings
+		cargo test -q -p keelstone-interleavings && cargo run -q -p keelstone-interleavings -- $(MADSIM)
 
 ##@ Real clusters: kubectl and faults
 
