@@ -104,7 +104,7 @@ where:
 
 ## Build the optimized program and print its path
 release: deps-build
-	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
+	@$(call release-programs,keelstone) && echo $(CARGO_TARGET_DIR)/release/keelstone
 
 # The program that is packed; by default the optimised one, which is built first.
 PROGRAM ?=
