@@ -80,7 +80,8 @@ impl Worker {
     /// For the start of a container: a resize that no running container took in place has not reached the pod's cgroup.
     pub(crate) async fn resize_pod(&self, snapshot: &PodSnapshot) {
         let may_be_resized = snapshot.pod.metadata.generation > Some(1);
-        // The pod must not shrink before a running container, whose own resize or restart sets the cgroup later.
+        // The pod must not shrink before a running container, whose own resize or restart sets the cgroup later. While
+        // that resize is refused, the pod keeps its old limits, as with a kubelet.
         let is_changing = |allocation: &Allocation| allocation.is_changing(&snapshot.sandboxes);
         if !may_be_resized || lock(&self.memory).allocation.as_ref().is_some_and(is_changing) {
             return;

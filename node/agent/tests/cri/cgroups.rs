@@ -60,24 +60,50 @@ async fn pods_together_have_what_is_not_reserved_and_best_effort_weighs_least() 
     assert_eq!(number(&of(Qos::Guaranteed), "memory", ["memory.limit_in_bytes", "memory.max"]), Some(7 << 30));
 }
 
-#[tokio::test]
-async fn a_pods_cgroup_follows_a_resize_that_restarts_its_container() {
-    let Some(world) = World::new() else { return };
-    let _agent = world.agent().await;
-    let resources = |memory_mib: u64| json!({"limits": {"memory": format!("{memory_mib}Mi")}});
-    let policy = json!([{"resourceName": "memory", "restartPolicy": "RestartContainer"}]);
-    let container = with(shell("sleep 1000"), json!({"resources": resources(32), "resizePolicy": policy}));
-    world.pod("web", json!({"containers": [container], "terminationGracePeriodSeconds": 1}));
-    world.phase("web", "Running").await;
+fn memory_limit(memory_mib: u64) -> Value {
+    json!({"limits": {"memory": format!("{memory_mib}Mi")}})
+}
 
+/// Gives the only container of the pod `web` a memory limit, and returns a reader of the pod's limit in MiB.
+fn resize(world: &World, memory_mib: u64) -> impl Fn() -> Option<u64> {
     let mut pod = world.api.get("pods", "default", "web").unwrap();
-    pod["spec"]["containers"][0]["resources"] = resources(64);
+    pod["spec"]["containers"][0]["resources"] = memory_limit(memory_mib);
     pod["metadata"]["generation"] = 2.into();
     let (parent, uid) = (world.bed.containerd.cgroup_parent(), pod["metadata"]["uid"].as_str().unwrap());
     let cgroup = Driver::Cgroupfs.of_pod(&parent, Qos::Burstable, uid);
     world.api.put("pods", pod);
+    move || number(&cgroup, "memory", ["memory.limit_in_bytes", "memory.max"]).map(|bytes| bytes >> 20)
+}
+
+#[tokio::test]
+async fn a_pods_cgroup_follows_a_resize_that_restarts_its_container() {
+    let Some(world) = World::new() else { return };
+    let _agent = world.agent().await;
+    let policy = json!([{"resourceName": "memory", "restartPolicy": "RestartContainer"}]);
+    let container = with(shell("sleep 1000"), json!({"resources": memory_limit(32), "resizePolicy": policy}));
+    world.pod("web", json!({"containers": [container], "terminationGracePeriodSeconds": 1}));
+    world.phase("web", "Running").await;
+
+    let limit_mib = resize(&world, 64);
     world.until("restarted", || world.container("web")["restartCount"] == 1).await;
-    assert_eq!(number(&cgroup, "memory", ["memory.limit_in_bytes", "memory.max"]), Some(64 << 20));
+    assert_eq!(limit_mib(), Some(64));
+}
+
+#[tokio::test]
+async fn a_pods_cgroup_follows_a_resize_of_a_container_that_has_not_started() {
+    let Some(world) = World::new() else { return };
+    let _agent = world.agent().await;
+    let sources = json!([{"configMapRef": {"name": "late"}}]);
+    let container = with(shell("sleep 1000"), json!({"resources": memory_limit(32), "envFrom": sources}));
+    world.pod("web", json!({"containers": [container], "terminationGracePeriodSeconds": 1}));
+    let waiting = || world.container("web")["state"]["waiting"]["reason"] == "CreateContainerConfigError";
+    world.until("waiting", waiting).await;
+
+    let limit_mib = resize(&world, 64);
+    world.until("allocated", || world.status("web")["observedGeneration"] == 2).await;
+    world.api.put("configmaps", json!({"metadata": {"name": "late", "namespace": "default"}}));
+    world.phase("web", "Running").await;
+    assert_eq!(limit_mib(), Some(64));
 }
 
 #[tokio::test]
