@@ -783,7 +783,7 @@ bench-idle: deps build-chaos $(if $(PROGRAM),,release)
 
 ## Measure how long the proxy takes to write rules for 10,000 Services (root)
 bench-proxy: deps-build deps-run
-	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture
+	@$(ROCKS) && $(call on-kernel,offline,scale::)
 
 ## Run `etcdctl check perf` against one member
 ## Options: LOADS="s m"
