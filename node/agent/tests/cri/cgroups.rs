@@ -64,7 +64,7 @@ fn memory_limit(memory_mib: u64) -> Value {
     json!({"limits": {"memory": format!("{memory_mib}Mi")}})
 }
 
-/// Gives the only container of the pod `web` a memory limit, and returns a reader of the pod's limit in MiB.
+/// Gives the only container of the pod `web` a memory limit, and returns a reader of the pod's limit in bytes.
 fn resize(world: &World, memory_mib: u64) -> impl Fn() -> Option<u64> {
     let mut pod = world.api.get("pods", "default", "web").unwrap();
     pod["spec"]["containers"][0]["resources"] = memory_limit(memory_mib);
@@ -72,7 +72,7 @@ fn resize(world: &World, memory_mib: u64) -> impl Fn() -> Option<u64> {
     let (parent, uid) = (world.bed.containerd.cgroup_parent(), pod["metadata"]["uid"].as_str().unwrap());
     let cgroup = Driver::Cgroupfs.of_pod(&parent, Qos::Burstable, uid);
     world.api.put("pods", pod);
-    move || number(&cgroup, "memory", ["memory.limit_in_bytes", "memory.max"]).map(|bytes| bytes >> 20)
+    move || number(&cgroup, "memory", ["memory.limit_in_bytes", "memory.max"])
 }
 
 #[tokio::test]
@@ -84,9 +84,9 @@ async fn a_pods_cgroup_follows_a_resize_that_restarts_its_container() {
     world.pod("web", json!({"containers": [container], "terminationGracePeriodSeconds": 1}));
     world.phase("web", "Running").await;
 
-    let limit_mib = resize(&world, 64);
+    let limit_bytes = resize(&world, 64);
     world.until("restarted", || world.container("web")["restartCount"] == 1).await;
-    assert_eq!(limit_mib(), Some(64));
+    assert_eq!(limit_bytes(), Some(64 << 20));
 }
 
 #[tokio::test]
@@ -99,11 +99,11 @@ async fn a_pods_cgroup_follows_a_resize_of_a_container_that_has_not_started() {
     let waiting = || world.container("web")["state"]["waiting"]["reason"] == "CreateContainerConfigError";
     world.until("waiting", waiting).await;
 
-    let limit_mib = resize(&world, 64);
+    let limit_bytes = resize(&world, 64);
     world.until("allocated", || world.status("web")["observedGeneration"] == 2).await;
     world.api.put("configmaps", json!({"metadata": {"name": "late", "namespace": "default"}}));
     world.phase("web", "Running").await;
-    assert_eq!(limit_mib(), Some(64));
+    assert_eq!(limit_bytes(), Some(64 << 20));
 }
 
 #[tokio::test]
