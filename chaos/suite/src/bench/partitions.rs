@@ -65,7 +65,7 @@ pub async fn partitions(keelstone: &Path, arguments: &PartitionsArguments, work:
     let table = summary(&runs);
     println!("\n{}\n\n| {} |\n{}|", table.title, table.heads.join(" | "), "|---".repeat(table.heads.len()));
     table.rows.iter().for_each(|row| println!("| {} |", row.join(" | ")));
-    println!("\nThe charts are in {}, and their data beside it.", folder.join("report.html").display());
+    println!("\nThe charts are in {}, and their data in the same directory.", folder.join("report.html").display());
     let stale = runs.iter().find_map(Run::stale_read);
     stale.map_or(Ok(()), |read| Err(Failure::broken(format!("a read lacks an acknowledged write: {read:?}"))))
 }
