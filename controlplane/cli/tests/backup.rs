@@ -73,9 +73,7 @@ async fn get(kv: &GrpcKv) -> (i64, Vec<u8>) {
 /// Waits until the backup in `dir` holds `revision`.
 async fn until_backed_up(dir: &str, revision: i64) {
     let reached = async {
-        while !String::from_utf8_lossy(&run(&["store", "backup", "--dir", dir, "--status"]).stdout)
-            .contains(&format!("complete up to revision {revision}, 0 revisions behind"))
-        {
+        while !String::from_utf8_lossy(&run(&["store", "verify", dir]).stdout).contains(&format!(" to {revision}\n")) {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
@@ -128,6 +126,12 @@ async fn backups_are_made_checked_and_restored() {
     until_backed_up(&own, last).await;
     backing_up.signal(SIGTERM);
     store.signal(SIGTERM);
+    for dir in [&remote, &own] {
+        // The signal may arrive between the last frame and its progress.
+        let status = ok(&["store", "backup", "--dir", dir, "--status"]);
+        let says = |revision| status.starts_with(&format!("complete up to revision {revision}, "));
+        assert!(says(last) || says(middle), "{status}");
+    }
 
     // Everything is whole, and an export is as good as a snapshot.
     ok(&["store", "verify", &snapshot, &nightly, &own, &remote, site.data()]);

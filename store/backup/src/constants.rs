@@ -31,6 +31,8 @@ pub const FRAME_BYTES: usize = 1 << 20;
 pub const FRAME_BYTES_MAX: usize = 512 << 20;
 /// The longest time that changes wait before they are made durable in the backup.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the progress is saved. Each time costs two syncs, which is more than a frame of the log.
+pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// How often an idle store is asked how far it is, so that the backup can say up to when it is complete.
 pub const MARK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a frame of the log stands for the store's state. A backup without a frame for longer has a gap, and a restore to

@@ -23,7 +23,10 @@ use super::{
     Source, SourceError, WatchPart,
 };
 use crate::{
-    constants::{FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES},
+    constants::{
+        FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, PROGRESS_INTERVAL, RETRY_PAUSE,
+        SEGMENT_BYTES,
+    },
     etcd::EtcdFile,
     throttle, write_in_steps, BackupError,
 };
@@ -112,6 +115,9 @@ impl Recorder {
     /// If the folder cannot be written, is damaged, belongs to another cluster, or another backup took it over.
     pub async fn run(&self, stop: impl Future<Output = ()> + Send) -> Result<(), BackupError> {
         let ended = self.run_until(stop).await;
+        if ended.is_ok() {
+            self.save_last_progress().await;
+        }
         drop(self.writing.lock().await);
         ended
     }
@@ -129,7 +135,11 @@ impl Recorder {
                 Err(Broken::Backup(error)) => return Err(error),
                 Err(Broken::Source(error)) => {
                     tracing::info!(%error, "the backup lost its connection to the store and connects again");
+                    let was_connected = self.progress.borrow().error.is_none();
                     self.progress.send_modify(|progress| progress.error = Some(error.to_string()));
+                    if was_connected {
+                        self.save_last_progress().await;
+                    }
                 }
             }
             tokio::select! {
@@ -151,6 +161,7 @@ impl Recorder {
             // A log that is further says more, and belongs to the same cluster.
             if self.blocking(read_progress).await?.is_none_or(|said| said.revision < revision) {
                 self.tell(&Log::after(revision), cluster_id).await?;
+                self.save_progress().await?;
             }
             Ok(revision)
         };
@@ -173,6 +184,7 @@ impl Recorder {
         let mut next_full = self.env.now() + self.until_next_full(fulls.last().map(|full| full.unix_ms));
         self.compare_leases(&mut log).await?;
         let mut changes = self.source.watch(log.through + 1).await?;
+        let mut next_save = self.env.now();
         let mut tick = tokio::time::interval(self.options.flush_interval);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut predecessors = Vec::new();
@@ -193,6 +205,10 @@ impl Recorder {
                     }
                     self.note_predecessors(&mut predecessors).await?;
                     self.tell(&log, cluster_id).await?;
+                    if now >= next_save {
+                        next_save = now + PROGRESS_INTERVAL;
+                        self.save_progress().await?;
+                    }
                 }
                 () = self.flush_requests.notified() => self.flush(&mut log, cluster_id).await?,
                 done = async { match &mut full { Some(full) => full.await, None => std::future::pending().await } } => {
@@ -429,11 +445,25 @@ impl Recorder {
             store_revision,
             error: None,
         };
-        if progress.revision == before.revision && unix_ms < before.unix_ms + 1_000 && before.error.is_none() {
-            return Ok(());
-        }
-        self.progress.send_replace(progress.clone());
+        self.progress.send_replace(progress);
+        Ok(())
+    }
+
+    async fn save_progress(&self) -> Result<(), Broken> {
+        self.check_owner().await?;
+        let progress = self.progress.borrow().clone();
         self.blocking(move |folder| write_progress(folder, &progress)).await
+    }
+
+    /// For the end of a connection. A restore does not need the progress, so a failure must not hide why it has ended.
+    async fn save_last_progress(&self) {
+        // Until this run has reached the store, the file of an earlier run says more.
+        if self.progress.borrow().revision == 0 {
+            return;
+        }
+        if let Err(Broken::Backup(error)) = self.save_progress().await {
+            tracing::warn!(%error, "the backup's progress could not be saved");
+        }
     }
 
     async fn blocking<T: Send + 'static>(

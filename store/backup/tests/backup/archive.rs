@@ -208,6 +208,52 @@ async fn a_single_full_backup_says_whose_it_is_and_how_far() {
     assert!(error.to_string().contains("is a backup of cluster 7, not of 8"), "{error}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_progress_is_saved_every_ten_seconds_and_at_the_end() {
+    let dir = TempDir::new().unwrap();
+    let mut store = Store::default();
+    let recorder = Recorder::new(Env::os(), source(&store), RecorderOptions::new(dir.path())).unwrap();
+    let saved = || read_progress(&Folder::new(&Env::os(), dir.path())).unwrap().unwrap().revision;
+    let mut all_saved = Vec::new();
+    let writes = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        for _ in 0..25 {
+            store.apply(&[put("a", "1", 0)]);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(recorder.progress().borrow().revision, store.mvcc.revision());
+            all_saved.push(saved());
+        }
+    };
+    recorder.run(writes).await.unwrap();
+    all_saved.dedup();
+    assert_eq!((all_saved, saved()), (vec![1, 11, 21], 26));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_connection_is_saved_with_the_progress() {
+    let dir = TempDir::new().unwrap();
+    let mut store = Store::default();
+    let source = Faulty::new(&store);
+    let recorder = Recorder::new(Env::os(), source.clone(), RecorderOptions::new(dir.path())).unwrap();
+    let saved = || read_progress(&Folder::new(&Env::os(), dir.path())).unwrap().map(|said| (said.revision, said.error));
+    let outage = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        store.apply(&[put("a", "1", 0)]);
+        for (is_down, expected) in [(false, (1, None)), (true, (2, Some("down".into()))), (false, (2, None))] {
+            source.is_down.store(is_down, Ordering::SeqCst);
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            assert_eq!(saved(), Some(expected));
+        }
+    };
+    recorder.run(outage).await.unwrap();
+
+    // A run that never reaches the store leaves the file as it is.
+    source.is_down.store(true, Ordering::SeqCst);
+    let recorder = Recorder::new(Env::os(), source, RecorderOptions::new(dir.path())).unwrap();
+    recorder.run(tokio::time::sleep(Duration::from_secs(2))).await.unwrap();
+    assert_eq!(saved(), Some((2, None)));
+}
+
 #[tokio::test]
 async fn a_store_that_went_back_is_not_mixed_with_its_backup() {
     let dir = TempDir::new().unwrap();
@@ -226,18 +272,19 @@ async fn a_store_that_went_back_is_not_mixed_with_its_backup() {
     assert_eq!(restored(dir.path(), Target::Latest).unwrap(), content(&store.mvcc));
 }
 
-/// A source whose streams break, and which is behind its cluster, when told to.
+/// A source whose streams break, and which is down or behind its cluster, when told to.
 struct Faulty {
     inner: Arc<dyn Source>,
     snapshots_break: AtomicBool,
     watches_break: AtomicBool,
     is_current: AtomicBool,
+    is_down: AtomicBool,
 }
 
 impl Faulty {
     fn new(store: &Store) -> Arc<Self> {
-        let [snapshots_break, watches_break, is_current] = [false, false, true].map(AtomicBool::new);
-        Arc::new(Self { inner: source(store), snapshots_break, watches_break, is_current })
+        let [snapshots_break, watches_break, is_current, is_down] = [false, false, true, false].map(AtomicBool::new);
+        Arc::new(Self { inner: source(store), snapshots_break, watches_break, is_current, is_down })
     }
 }
 
@@ -251,6 +298,9 @@ fn breaking<T: Send + 'static>(
 #[async_trait]
 impl Source for Faulty {
     async fn status(&self) -> Result<(u64, i64), SourceError> {
+        if self.is_down.load(Ordering::SeqCst) {
+            return Err(SourceError("down".into()));
+        }
         self.inner.status().await
     }
 

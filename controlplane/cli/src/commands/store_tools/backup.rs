@@ -51,7 +51,7 @@ impl BackupPolicy {
 
 /// How often the progress of a backup is told.
 const TELL_INTERVAL: Duration = Duration::from_secs(60);
-/// A backup that runs says every second how far it is. After this time, what it knew of the store says nothing.
+/// A running backup saves its progress every few seconds. After this time, what it knew of the store says nothing.
 const STALE_S: u64 = 60;
 
 pub async fn run(arguments: BackupArguments) -> Result<(), Failure> {
