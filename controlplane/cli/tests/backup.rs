@@ -70,10 +70,14 @@ async fn get(kv: &GrpcKv) -> (i64, Vec<u8>) {
     (answer.header.unwrap().revision, answer.kvs[0].value.to_vec())
 }
 
-/// Waits until the backup in `dir` holds `revision`.
+/// Waits until the backup in `dir` holds `revision`. `--status` would report that up to 10 seconds later.
 async fn until_backed_up(dir: &str, revision: i64) {
+    until_printed(&["store", "verify", dir], &format!(" to {revision}\n")).await;
+}
+
+async fn until_printed(command: &[&str], text: &str) {
     let reached = async {
-        while !String::from_utf8_lossy(&run(&["store", "verify", dir]).stdout).contains(&format!(" to {revision}\n")) {
+        while !String::from_utf8_lossy(&run(command).stdout).contains(text) {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
@@ -122,16 +126,12 @@ async fn backups_are_made_checked_and_restored() {
     backing_up.signal(SIGKILL);
     let last = put(&kv, "last".into()).await;
     let backing_up = Running::start(&backup);
-    until_backed_up(&remote, last).await;
-    until_backed_up(&own, last).await;
+    for dir in [&remote, &own] {
+        let complete = format!("complete up to revision {last}, 0 revisions behind");
+        until_printed(&["store", "backup", "--dir", dir, "--status"], &complete).await;
+    }
     backing_up.signal(SIGTERM);
     store.signal(SIGTERM);
-    for dir in [&remote, &own] {
-        // The signal may arrive between the last frame and its progress.
-        let status = ok(&["store", "backup", "--dir", dir, "--status"]);
-        let says = |revision| status.starts_with(&format!("complete up to revision {revision}, "));
-        assert!(says(last) || says(middle), "{status}");
-    }
 
     // Everything is whole, and an export is as good as a snapshot.
     ok(&["store", "verify", &snapshot, &nightly, &own, &remote, site.data()]);

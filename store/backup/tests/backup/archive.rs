@@ -15,15 +15,14 @@ use bytes::Bytes;
 use futures::{stream::BoxStream, StreamExt};
 use keelstone_backup::{
     archive::{
-        plan, read_progress, restore, verify, Folder, Frame, MvccSource, Recorder, RecorderOptions, SegmentReader,
-        SegmentWriter, Source, SourceError, Survey, Target, WatchPart,
+        plan, read_progress, restore, verify, Folder, MvccSource, Recorder, RecorderOptions, Source, SourceError,
+        Target, WatchPart,
     },
     etcd::{About, Epoch},
     BackupError,
 };
-use keelstone_env::{Env, OpenMode};
+use keelstone_env::Env;
 use keelstone_mvcc::{AuthContent, AuthStatus, Op};
-use proptest::prelude::*;
 use tempfile::TempDir;
 
 pub fn source(store: &Store) -> Arc<dyn Source> {
@@ -46,7 +45,7 @@ pub async fn catch_up(source: Arc<dyn Source>, store: &Store, options: RecorderO
     recorder.run(caught_up).await
 }
 
-fn restored(dir: &Path, target: Target) -> Result<Content, BackupError> {
+pub fn restored(dir: &Path, target: Target) -> Result<Content, BackupError> {
     let folder = Folder::new(&Env::os(), dir);
     let mvcc = empty();
     restore(&folder, &plan(&folder, target)?, &mvcc, start_in(Epoch::default()))?;
@@ -54,7 +53,7 @@ fn restored(dir: &Path, target: Target) -> Result<Content, BackupError> {
 }
 
 /// The store's content at `revision`, with all leases that it has now.
-fn until(content: &Content, revision: i64) -> Content {
+pub fn until(content: &Content, revision: i64) -> Content {
     let mut content = content.clone();
     content.revision = revision;
     content.rows.retain(|row| row.main <= revision);
@@ -343,147 +342,6 @@ async fn broken_streams_are_taken_up_again() {
     assert_eq!(restored(dir.path(), Target::Latest).unwrap(), content(&store.mvcc));
 }
 
-/// Copies a folder as a crash would leave it: the newest file cut at `keep` bytes.
-fn crashed(from: &Path, keep: impl Fn(u64) -> u64) -> TempDir {
-    let dir = TempDir::new().unwrap();
-    let env = Env::os();
-    for path in env.disk().list(from).unwrap() {
-        let mut bytes = env.disk().read(&path).unwrap();
-        if path.extension().is_some_and(|extension| extension == "part") {
-            bytes.truncate(usize::try_from(keep(bytes.len() as u64)).unwrap());
-        }
-        let mut file = env.disk().open(&dir.path().join(path.file_name().unwrap()), OpenMode::CreateNew).unwrap();
-        file.write_all_at(&bytes, 0).unwrap();
-    }
-    dir
-}
-
-#[tokio::test]
-async fn a_crash_anywhere_in_a_frame_leaves_no_gap() {
-    let dir = TempDir::new().unwrap();
-    let mut store = Store::default();
-    store.apply(&[put("a", "0", 0)]);
-    let options = |dir: &Path| RecorderOptions { segment_bytes: 1 << 20, ..options(dir) };
-    catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    for i in 0..4 {
-        store.apply(&[put("a", &format!("{i}"), 0)]);
-        catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    }
-    let open = Folder::new(&Env::os(), dir.path()).segments().unwrap().pop().unwrap();
-    assert!(open.is_open);
-    let length = Env::os().disk().read(&open.path).unwrap().len() as u64;
-    for keep in (0..=length).step_by(7).chain([length]) {
-        let copy = crashed(dir.path(), |_| keep);
-        catch_up(source(&store), &store, options(copy.path())).await.unwrap();
-        assert_eq!(restored(copy.path(), Target::Latest).unwrap(), content(&store.mvcc), "cut at {keep}");
-    }
-}
-
-#[tokio::test]
-async fn damage_is_named_and_never_restored() {
-    let dir = TempDir::new().unwrap();
-    let mut store = Store::default();
-    store.apply(&[put("a", "0", 0)]);
-    catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    for i in 0..40 {
-        store.apply(&[put("a", &format!("{i}").repeat(80), 0)]);
-    }
-    catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    let env = Env::os();
-    let mut named = 0;
-    for path in env.disk().list(dir.path()).unwrap() {
-        let whole = env.disk().read(&path).unwrap();
-        if !path.extension().is_some_and(|extension| extension == "db" || extension == "seg") {
-            continue;
-        }
-        for at in [50, whole.len() / 2, whole.len() - 20] {
-            let mut bad = whole.clone();
-            bad[at] ^= 0x40;
-            env.disk().write_atomically(&path, &bad).unwrap();
-            let verified = verify(&Folder::new(&env, dir.path())).unwrap();
-            assert_eq!(verified.faults.len(), 1, "{} at {at}", path.display());
-            assert!(verified.faults[0].contains(path.file_name().unwrap().to_str().unwrap()));
-            assert!(restored(dir.path(), Target::Latest).is_err());
-            named += 1;
-        }
-        env.disk().write_atomically(&path, &whole).unwrap();
-    }
-    assert!(named >= 6);
-    restored(dir.path(), Target::Latest).unwrap();
-}
-
-#[tokio::test]
-async fn damage_that_a_moment_does_not_need_does_not_prevent_it() {
-    let (dir, env) = (TempDir::new().unwrap(), Env::os());
-    let folder = Folder::new(&env, dir.path());
-    let mut store = Store::default();
-    let mut revisions = Vec::new();
-    for round in 0..7 {
-        store.apply(&[put("a", &format!("{round}").repeat(1_100), 0)]);
-        catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-        revisions.push(store.mvcc.revision());
-        if round == 4 {
-            Recorder::new(env.clone(), source(&store), options(dir.path())).unwrap().full_once().await.unwrap();
-        }
-    }
-    let (all, segments) = (content(&store.mvcc), folder.segments().unwrap());
-    let firsts = Vec::from_iter(segments.iter().map(|segment| segment.first_revision));
-    assert_eq!(firsts, [revisions[1], revisions[3], revisions[5]], "two revisions in each");
-    let damage_second_frame = |at: usize| {
-        let mut bytes = env.disk().read(&segments[at].path).unwrap();
-        let late = bytes.len() - 100;
-        bytes[late] ^= 1;
-        env.disk().write_atomically(&segments[at].path, &bytes).unwrap();
-    };
-    damage_second_frame(0);
-    assert_eq!(restored(dir.path(), Target::Latest).unwrap(), all);
-    assert_eq!(restored(dir.path(), Target::Revision(revisions[1])).unwrap(), until(&all, revisions[1]));
-    for lost in &revisions[2..4] {
-        assert!(restored(dir.path(), Target::Revision(*lost)).unwrap_err().to_string().contains("a frame is damaged"));
-    }
-    damage_second_frame(2);
-    let now = Target::Time(env.unix_time_s().cast_unsigned() * 1000 + 1000);
-    for target in [Target::Latest, now] {
-        let said = restored(dir.path(), target).unwrap_err().to_string();
-        assert!(said.contains(&format!("--to-revision {} does not need it", revisions[5])), "{said}");
-    }
-    assert_eq!(restored(dir.path(), Target::Revision(revisions[5])).unwrap(), until(&all, revisions[5]));
-
-    // The log cannot continue after damage in its newest segment, but following the advice repairs the backup.
-    let recorder = Recorder::new(env.clone(), source(&store), options(dir.path())).unwrap();
-    let said = recorder.run(std::future::pending()).await.unwrap_err().to_string();
-    assert!(said.contains(segments[2].path.to_str().unwrap()) && said.contains("move this file"), "{said}");
-    env.disk().remove_file(&segments[2].path).unwrap();
-    catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    assert_eq!(restored(dir.path(), Target::Latest).unwrap(), all);
-}
-
-#[tokio::test]
-async fn a_file_that_cannot_be_read_is_named_before_any_earlier_moment_is_offered() {
-    let (dir, env) = (TempDir::new().unwrap(), Env::os());
-    let (folder, mut store) = (Folder::new(&env, dir.path()), Store::default());
-    for round in 0..5 {
-        store.apply(&[put("a", &format!("{round}").repeat(1_100), 0)]);
-        catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    }
-    let (last, aside) = (folder.segments().unwrap().pop().unwrap(), dir.path().join("aside"));
-    // Not even root can open a link to itself.
-    env.disk().rename(&last.path, &aside).unwrap();
-    std::os::unix::fs::symlink(&last.path, &last.path).unwrap();
-    let now_ms = env.unix_time_ms();
-    for target in [Target::Latest, Target::Time(now_ms), Target::Revision(store.mvcc.revision())] {
-        let said = restored(dir.path(), target).unwrap_err().to_string();
-        let (first, _) = said.split_once("If the file stays unreadable").expect(&said);
-        assert!(first.starts_with(last.path.to_str().unwrap()) && first.contains("repeat the command"), "{said}");
-    }
-    // A download must not take it for a damaged copy, and choose another.
-    assert!(matches!(Survey::revision_at(&folder, [].into_iter(), now_ms), Err(BackupError::Io(_))));
-    let (all, before) = (content(&store.mvcc), last.first_revision - 1);
-    assert_eq!(restored(dir.path(), Target::Revision(before)).unwrap(), until(&all, before));
-    env.disk().rename(&aside, &last.path).unwrap();
-    assert_eq!(restored(dir.path(), Target::Latest).unwrap(), all);
-}
-
 /// Tokio's clock, from 1970 on.
 struct PausedWall(tokio::time::Instant);
 
@@ -523,92 +381,4 @@ async fn a_member_without_a_quorum_neither_fails_its_backup_nor_vouches_for_the_
     let at = |unix_s: u64| plan(&Folder::new(&env, dir.path()), Target::Time(unix_s * 1000)).map(|plan| plan.revision);
     assert_eq!((at(150).unwrap(), at(270).unwrap()), (3, 4));
     assert!(at(210).unwrap_err().to_string().contains("has a gap from 1970-01-01T00:0"));
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
-
-    /// Whatever the bytes of a segment are: frames or an error, no panic, no memory without bound.
-    #[test]
-    fn hostile_segments_are_survived(
-        frames in proptest::collection::vec((1..50i64, 0..300usize), 0..8),
-        flips in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..12),
-        is_open in any::<bool>(),
-    ) {
-        let dir = TempDir::new().unwrap();
-        let env = Env::os();
-        let path = dir.path().join("log-0000000000000001.part");
-        let header = keelstone_backup::archive::SegmentHeader { cluster_id: 1, first_revision: 1, unix_ms: 1 };
-        let mut writer = SegmentWriter::create(&**env.disk(), &path, header).unwrap();
-        let mut through = 0;
-        for (step, size) in frames {
-            let kv = keelstone_etcd_api::mvccpb::KeyValue { key: "k".into(), value: vec![1; size].into(), ..Default::default() };
-            let change = keelstone_backup::archive::Change { main: through + 1, sub: 0, kv: Some(kv) };
-            through += step;
-            writer.append(&Frame { through, changes: vec![change], ..Frame::default() }).unwrap();
-        }
-        let mut bytes = env.disk().read(&path).unwrap();
-        for (at, value) in &flips {
-            let at = at.index(bytes.len());
-            bytes[at] = *value;
-        }
-        env.disk().write_atomically(&path, &bytes).unwrap();
-        if let Ok(mut reader) = SegmentReader::open(&**env.disk(), &path, is_open) {
-            while let Ok(Some(_)) = reader.next() {}
-        }
-        if flips.is_empty() {
-            let mut reader = SegmentReader::open(&**env.disk(), &path, true).unwrap();
-            let mut last = 0;
-            while let Some(frame) = reader.next().unwrap() {
-                last = frame.through;
-            }
-            prop_assert_eq!(last, through);
-        }
-    }
-}
-
-/// A segment of format version 1, as it was written when that was new. `BLESS=1` writes it anew, for a version
-/// that comes after it: a version that is there never changes.
-#[test]
-fn segments_of_version_1_are_read_for_ever() {
-    let dir = TempDir::new().unwrap();
-    let env = Env::os();
-    let path = dir.path().join("log-0000000000000007.part");
-    let header =
-        keelstone_backup::archive::SegmentHeader { cluster_id: 0xc1, first_revision: 7, unix_ms: 1_800_000_000_000 };
-    let kv = |key: &str, version: i64| keelstone_etcd_api::mvccpb::KeyValue {
-        key: key.to_owned().into(),
-        value: if version == 0 { Bytes::new() } else { "v".into() },
-        create_revision: version.min(1) * 7,
-        mod_revision: 7,
-        version,
-        lease: version * 3,
-    };
-    let change = |main, sub, kv| keelstone_backup::archive::Change { main, sub, kv: Some(kv) };
-    let frames = [
-        Frame {
-            through: 7,
-            unix_ms: 1_800_000_000_500,
-            changes: vec![change(7, 0, kv("a", 1)), change(7, 1, kv("b", 0))],
-            leases: vec![keelstone_backup::archive::LeaseMark { id: 3, ttl_s: 60 }],
-            ..Frame::default()
-        },
-        Frame { through: 9, unix_ms: 1_800_000_001_000, leases_gone: vec![3], ..Frame::default() },
-        Frame { through: 9, unix_ms: 1_800_000_002_000, sealed: true, ..Frame::default() },
-    ];
-    let mut writer = SegmentWriter::create(&**env.disk(), &path, header).unwrap();
-    frames.iter().for_each(|frame| writer.append(frame).unwrap());
-    let written = env.disk().read(&path).unwrap();
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/segment-1.seg");
-    if std::env::var_os("BLESS").is_some() {
-        env.disk().write_atomically(&fixture, &written).unwrap();
-    }
-    assert_eq!(written, env.disk().read(&fixture).unwrap());
-    let mut reader = SegmentReader::open(&**env.disk(), &fixture, false).unwrap();
-    assert_eq!(reader.header(), header);
-    for frame in frames {
-        assert_eq!(reader.next().unwrap(), Some(frame));
-    }
-    assert_eq!(reader.next().unwrap(), None);
-    assert!(reader.is_sealed());
 }

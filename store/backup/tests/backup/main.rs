@@ -5,5 +5,7 @@ mod common;
 
 mod archive;
 mod bbolt;
+mod damage;
 mod etcd;
 mod history;
+mod segment;
