@@ -139,6 +139,8 @@ async fn reconcile_all(
             taken.1.extend(known.names.1.iter().cloned());
         }
         let now = meta::now_rfc3339(state.env.wall_now());
+        // The result of a write can include a client's change, such as a deletion, so the next round examines it too.
+        let revision = object.revision();
         let object = match settle(&store, object.clone(), &taken, &now).await {
             Ok(object) => object,
             Err(error) if error.is_not_found() => continue,
@@ -159,7 +161,7 @@ async fn reconcile_all(
         };
         let names = definition::condition(object.value(), "NamesAccepted");
         let is_waiting = names.is_none_or(|names| names["status"] != "True");
-        let (revision, names) = (object.revision(), definition::names_in_use(object.value()));
+        let names = definition::names_in_use(object.value());
         settled.insert(name, Settled { revision, group, names, is_waiting });
     }
     Ok(is_done)

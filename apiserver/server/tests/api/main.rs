@@ -9,6 +9,7 @@ mod aggregation;
 mod audit;
 mod bodies;
 mod custom;
+mod definition_races;
 mod dual_stack;
 mod fairness;
 mod fence;
