@@ -29,6 +29,8 @@ const MARKS: [&str; 9] = [
 const SLOW_AREAS: [&str; 3] = ["[sig-apps]", "[sig-scheduling]", "[sig-api-machinery]"];
 /// Only a `why not` that begins so keeps a test from running. Any other is a note on a failure.
 const NOT_OURS: [&str; 6] = ["cloud: ", "Windows: ", "ssh: ", "alpha: ", "image: ", "upstream's processes: "];
+/// The suite skips the tests with one of these phrases unless each of three zones has two nodes. Other tests fail on that many.
+const OF_SIX_NODES: [&str; 2] = ["between pods on multiple nodes", "on the same node or fall back to same zone"];
 const SERIAL: &str = "serial";
 const PARALLEL: &str = "parallel";
 /// Tests that run one after the other take longer, so their parts are smaller by this factor.
@@ -53,7 +55,11 @@ pub async fn run(arguments: &Arguments, kubeconfig: &Path) -> Outcome<()> {
 
 async fn judge(arguments: &Arguments, suite: &Suite) -> Outcome<()> {
     let mut results = listed(Results::read(&arguments.results)?, suite.names().await?);
-    let chosen = choose(arguments, &results);
+    let (chosen, too_large): (Vec<_>, Vec<_>) =
+        choose(arguments, &results).into_iter().partition(|name| Some(nodes_needed(name)) <= arguments.nodes);
+    for name in too_large {
+        println!("not run without WORKERS={}: {name}", nodes_needed(&name));
+    }
     if chosen.is_empty() {
         return Err(Failure::impossible("no such test, or all stay out; the gates are parallel and serial"));
     }
@@ -129,6 +135,14 @@ fn gate(name: &str) -> &'static str {
         SERIAL
     } else {
         PARALLEL
+    }
+}
+
+fn nodes_needed(name: &str) -> u32 {
+    if OF_SIX_NODES.iter().any(|phrase| name.contains(phrase)) {
+        6
+    } else {
+        1
     }
 }
 
@@ -231,6 +245,12 @@ mod tests {
             ["ssh: to a node", "no such metric", "imagefs is missing", "-"].map(with),
             [true, false, false, false]
         );
+    }
+
+    #[test]
+    fn only_three_tests_of_traffic_distribution_need_six_nodes() {
+        let large: Vec<&str> = include_str!("../wider.tsv").lines().filter(|line| nodes_needed(line) == 6).collect();
+        assert!(large.len() == 3 && large.iter().all(|line| line.contains("Traffic Distribution")), "{large:?}");
     }
 
     #[test]

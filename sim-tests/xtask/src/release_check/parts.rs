@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use crate::released::names::make_targets;
 
 /// Names, and the arguments of `make`. The other suites of `make e2e` and `make bench` follow.
-const CHECKS: [(&str, &str); 28] = [
+const CHECKS: [(&str, &str); 29] = [
     ("test", "test"),
     ("lint-go", "lint-go"),
     ("audit", "audit"),
     ("conformance", "conformance"),
     ("wider", "conformance SUITE=wider"),
+    ("wider-zones", "conformance SUITE=wider WORKERS=6 FOCUS=Distribution"),
     ("conformance-store", "conformance-store"),
     ("conformance-etcd", "conformance-etcd"),
     ("etcd-tests", "etcd-tests"),
