@@ -59,7 +59,7 @@ pub struct Layout {
     pub masters: usize,
     pub workers: usize,
     pub timings: Timings,
-    /// More flags for `keelstone server`.
+    /// More flags for `keelstone server`. The other builds in `programs` do not get them, because they may not know them.
     pub master_flags: Vec<String>,
 }
 
@@ -173,11 +173,11 @@ impl Machines {
             return Ok(kubernetes.servers(host, &self.bed.hosts[..self.masters.len()], &self.pki).into());
         }
         let mut arguments = self.target.launch(host, &[], true).arguments;
-        arguments.extend(self.layout.master_flags.clone());
-        Ok(vec![Launch {
-            program: self.layout.programs.get(master).unwrap_or(&self.layout.keelstone).clone(),
-            arguments,
-        }])
+        let other = self.layout.programs.get(master);
+        if other.is_none() {
+            arguments.extend(self.layout.master_flags.clone());
+        }
+        Ok(vec![Launch { program: other.unwrap_or(&self.layout.keelstone).clone(), arguments }])
     }
 
     fn launch(&mut self, name: &str, commands: Vec<Launch>) -> Outcome<()> {

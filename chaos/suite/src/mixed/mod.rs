@@ -65,7 +65,9 @@ pub fn run(arguments: &MixedArguments) -> Outcome<()> {
     println!("the logs are in {}", folder.join("logs").display());
     block_on(until_interrupted(async {
         let programs = old.iter().flat_map(|old| ["m1", "m2", "m3"].map(|master| (master.to_owned(), old.clone())));
-        let layout = Layout { programs: programs.collect(), timings: TIMINGS, ..Layout::new(new) };
+        // The last release whose leaders are not fenced is too old for a supported upgrade.
+        let master_flags = vec!["--ignore-version-skew".into()];
+        let layout = Layout { programs: programs.collect(), timings: TIMINGS, master_flags, ..Layout::new(new) };
         let machines = Machines::start(layout, work.path(), &folder).await?;
         let _heartbeats = populate(&machines.balancer, 0).await?;
         let mut mixed = Mixed { machines, report: Report::new() };
