@@ -5,6 +5,7 @@ use std::{
     sync::LazyLock,
 };
 
+use keelstone_client::constants::EVENT_BURST_MAX;
 use keelstone_machinery::{meta, names::GENERATED_PREFIX_CHARS_MAX};
 use regex::{Captures, Regex};
 use serde_json::{json, Map, Value};
@@ -77,7 +78,20 @@ pub(super) struct State {
     objects: Vec<(Cached, Value)>,
     /// Each has the kind of its object, its type and its reason.
     pub events: BTreeSet<String>,
+    /// The kinds and types of events of which an object has so many that a recorder drops further ones.
+    limited: BTreeSet<String>,
     refusal: Option<u16>,
+}
+
+fn limited(events: &[Cached]) -> BTreeSet<String> {
+    let mut counts = BTreeMap::<_, u64>::new();
+    for (_, event) in events {
+        let (object, of) = (&event.0["involvedObject"], &event.0["type"]);
+        let key = [&object["uid"], &object["kind"], of].map(|word| word.as_str().unwrap_or_default());
+        *counts.entry(key).or_default() += event.0["count"].as_u64().unwrap_or(1);
+    }
+    counts.retain(|_, count| *count >= EVENT_BURST_MAX.into());
+    counts.into_keys().map(|[_, kind, of]| format!("{kind} {of} ")).collect()
 }
 
 impl State {
@@ -101,12 +115,15 @@ impl State {
         Self {
             objects: objects.into_iter().map(read).collect(),
             events: events.iter().filter_map(event).collect(),
+            limited: limited(&events),
             refusal,
         }
     }
 
-    /// Gives each state the events that only a race has given the other.
+    /// Gives each state the events that only a race has given the other, and Kubernetes' those that it may have dropped.
     pub fn share_races(&mut self, theirs: &mut Self) {
+        let is_limited = |event: &&String| theirs.limited.iter().any(|start| event.starts_with(start));
+        theirs.events.extend(self.events.iter().filter(is_limited).cloned());
         self.events.extend(THEIR_RACES.iter().filter_map(|event| theirs.events.get(*event).cloned()));
         theirs.events.extend(self.events.get(NO_PODS).cloned());
         // While no pod has the label that budgets select, we must report it too.
@@ -284,6 +301,25 @@ mod tests {
             ours.share_races(&mut theirs);
             assert_eq!(ours.events == theirs.events, is_race);
         }
+    }
+
+    #[test]
+    fn kubernetes_may_lack_an_event_only_after_a_full_burst_of_its_type_for_one_object() {
+        let is_excused = |(uid, count, ours_only): (&str, u32, &str)| {
+            let event = |(uid, count): (&str, u32)| {
+                let object = json!({"kind": "Job", "uid": uid});
+                let event = json!({"involvedObject": object, "type": "Warning", "reason": "Old", "count": count});
+                ("Event", Arc::new(event.into()))
+            };
+            let events = [("a", 1), (uid, count)].map(event).to_vec();
+            let [mut ours, mut theirs] = [(); 2].map(|()| State::new(&mut Names::new("seed"), events.clone(), None));
+            ours.events.insert(ours_only.into());
+            ours.share_races(&mut theirs);
+            ours.events == theirs.events
+        };
+        let (rest, new) = (EVENT_BURST_MAX - 1, "Job Warning New");
+        assert!(is_excused(("a", rest, new)));
+        assert_eq!([("a", rest - 1, new), ("b", rest, new), ("a", rest, "Job Normal New")].map(is_excused), [false; 3]);
     }
 
     #[test]

@@ -43,6 +43,12 @@ static MANAGED: LazyLock<Regex> = LazyLock::new(|| {
 /// The places that change when a DaemonSet replaces a pod.
 static REPLACEMENT: LazyLock<Regex> =
     LazyLock::new(|| pattern_of(r"^/Pod |^/(DaemonSet|PodDisruptionBudget) .*/status/|^/events/DaemonSet "));
+/// A whole ControllerRevision.
+static REVISION: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"^/ControllerRevision [^/]*$"));
+/// The places that change when a StatefulSet or a DaemonSet gets a new revision.
+static ROLLOUT: LazyLock<Regex> = LazyLock::new(|| {
+    pattern_of(r"^/(ControllerRevision|Pod) |^/(StatefulSet|DaemonSet|PodDisruptionBudget) .*/status/|^/events/")
+});
 /// The places that change when a Deployment loses its last ReplicaSet.
 static LOST_HISTORY: LazyLock<Regex> = LazyLock::new(|| {
     pattern_of(
@@ -221,10 +227,27 @@ impl Mismatch<'_> {
         self.theirs.has_unmirrored_family() && self.all(|one| one.at.starts_with("/EndpointSlice "))
     }
 
+    pub(super) fn renames_deleted_revision(&self) -> bool {
+        let steps = || self.program.steps.iter();
+        let is_only_in = |side: fn(&Difference) -> bool| self.any(|one| REVISION.is_match(&one.at) && side(one));
+        steps().any(empties_annotations)
+            && steps().any(|step| matches!(step, Step::Remove { kind, .. } if kind == "ControllerRevision"))
+            && is_only_in(|one| one.theirs.is_none())
+            && is_only_in(|one| one.ours.is_none())
+            && self.all(|one| ROLLOUT.is_match(&one.at))
+    }
+
     pub(super) fn has_other_last_events(&self) -> bool {
         let is_gone = self.theirs.objects(meta::kind(&self.program.workload)).next().is_none();
         is_gone && self.all(|one| one.at.starts_with("/events/"))
     }
+}
+
+/// Whether a step removes an annotation of the template. That is how programs leave an empty value in one.
+fn empties_annotations(step: &Step) -> bool {
+    let Step::Patch(patch) = step else { return false };
+    let annotations = patch["spec"]["template"]["metadata"]["annotations"].as_object();
+    annotations.is_some_and(|annotations| annotations.values().any(Value::is_null))
 }
 
 fn is_adoption(one: &Difference) -> bool {

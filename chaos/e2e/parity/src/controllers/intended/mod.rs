@@ -15,6 +15,8 @@ const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the
 const OWNERLESS: &str = "A PodDisruptionBudget may report earlier that the ReplicaSet of a terminating pod is gone.";
 const FIRST_REASON: &str = "A terminating pod keeps its condition `DisruptionTarget` when its node gets a taint.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
+const RENAMED: &str =
+    "A deleted ControllerRevision gets another name if the template has returned to it by an empty value.";
 const ORPHANS: &str = "A StatefulSet creates a pod as soon as an orphan with the same name is gone.";
 const INDEPENDENT: &str = "A StatefulSet goes on while one of its pods waits for an orphan or a terminating claim.";
 const SUSPENDED: &str = "A suspended Job finishes if its last pods decide its result.";
@@ -36,7 +38,7 @@ const PLACEHOLDER: &str = "A Service that has endpoints keeps no empty EndpointS
 const FAMILIES: &str = "Manually created Endpoints that get other ports and a second family are mirrored immediately.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 23] = [
+pub const INTENDED: [&str; 24] = [
     HASHES,
     MESSAGES,
     TAINTS,
@@ -44,6 +46,7 @@ pub const INTENDED: [&str; 23] = [
     OWNERLESS,
     FIRST_REASON,
     REVISIONS,
+    RENAMED,
     ORPHANS,
     INDEPENDENT,
     SUSPENDED,
@@ -76,6 +79,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
     (|m| m.lacks_claims_of_later_pods(), BATCHES),
     (|m| m.passes_blocked_pod(), INDEPENDENT),
     (|m| m.replaces_mistaken_pod(), ADOPTED),
+    (|m| m.renames_deleted_revision(), RENAMED),
     (|m| m.keeps_history(), PAUSED),
     (|m| m.reports_rollout(), RESUMED),
     (|m| m.deletes_late_dependent(), LATE),

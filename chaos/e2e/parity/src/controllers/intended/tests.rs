@@ -179,6 +179,22 @@ fn an_intended_difference_needs_its_state_and_hides_no_other() {
 }
 
 #[test]
+fn only_a_deleted_revision_of_an_emptied_template_may_get_another_name() {
+    let explained = |(restarted, removed, differences): (Value, &str, &[Difference])| {
+        let patch = json!({"spec": {"template": {"metadata": {"annotations": {"restarted": restarted}}}}});
+        let steps = vec![Step::Patch(patch), Step::Remove { kind: removed.into(), pick: 0 }];
+        explain(&Program { steps, ..generate::program(1) }, &state(&[]), differences)
+    };
+    let ours = |at: &str| Difference { at: at.into(), ours: Some(true.into()), theirs: None };
+    let lost = Difference { at: "/ControllerRevision w-hash1".into(), ours: None, theirs: Some(true.into()) };
+    let all = [lost, ours("/ControllerRevision w-hash3"), ours("/PersistentVolumeClaim data-w-1")];
+    let kind = "ControllerRevision";
+    assert_eq!(explained((Value::Null, kind, &all[..2])), Some(RENAMED));
+    assert_eq!([("x".into(), kind, &all[..2]), (Value::Null, "Pod", &all[..2])].map(explained), [None; 2]);
+    assert_eq!([&all[..1], &all[1..2], &all].map(|some| explained((Value::Null, kind, some))), [None; 3]);
+}
+
+#[test]
 fn the_first_refused_pod_must_get_its_claim() {
     let set = json!({"spec": {"podManagementPolicy": "Parallel", "replicas": 3}});
     let mut theirs = state(&[("StatefulSet", set), ("Pod", json!({"metadata": {"name": "w-0"}}))]);
