@@ -9,8 +9,8 @@ use std::{
 
 /// Text in backquotes that begins with one of these is a path from the root.
 const ROOTS: [&str; 8] = ["store/", "apiserver/", "node/", "controlplane/", "sim-tests/", "chaos/", "docs/", ".ci/"];
-/// Has the name of every conformance test.
-const CONFORMANCE_RESULTS: &str = "chaos/e2e/conformance/results.tsv";
+/// They have the name of every test of the conformance suite and of the wider one.
+const CONFORMANCE_RESULTS: [&str; 2] = ["chaos/e2e/conformance/results.tsv", "chaos/e2e/conformance/wider.tsv"];
 /// The book's table of contents; mdBook leaves out a page that is not in it.
 const SUMMARY: &str = "docs/SUMMARY.md";
 /// The table that `make where` searches.
@@ -28,7 +28,7 @@ pub fn check(root: &Path, faults: &mut Vec<String>) {
     let mut sources = Vec::new();
     ROOTS.iter().for_each(|folder| files(root, Path::new(folder), "rs", &mut sources));
     let sources: BTreeSet<&str> = sources.iter().filter_map(|path| path.file_name()?.to_str()).collect();
-    let tests = fs::read_to_string(root.join(CONFORMANCE_RESULTS)).unwrap_or_default();
+    let tests = CONFORMANCE_RESULTS.map(|file| fs::read_to_string(root.join(file)).unwrap_or_default()).concat();
     let summary = Path::new(SUMMARY);
     let contents = texts.get(summary).map_or("", String::as_str);
     let listed: BTreeSet<PathBuf> = links(contents).map(|link| beside(summary, link)).collect();
@@ -163,7 +163,8 @@ mod tests {
             (WHERE, "| a | `store/a/lib.rs`, `store/b` |\n"),
             (SUMMARY, "- [B](b.md)\n"),
             ("store/README.md", "[1](../docs/b.md) [2](docs/b.md)\n"),
-            (CONFORMANCE_RESULTS, "passed\tPods should run\n"),
+            (CONFORMANCE_RESULTS[0], "passed\tPods\n"),
+            (CONFORMANCE_RESULTS[1], "passed\tJobs should run\n"),
             (
                 "README.md",
                 "`store/a/{lib,gone}.rs` `store/*/x` `lib.rs` `mod.rs` `apps/v1` `a b`\n```\n`store/code`\n```\n\
