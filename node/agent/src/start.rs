@@ -12,7 +12,7 @@ use crate::{
         SANDBOX_BACKOFF_S_MIN,
     },
     lifecycle, logs,
-    materials::{self, MaterialError},
+    materials::{self, MaterialError, Prepared},
     pod::{container, lock, own_grace_s, pause_s, target, Failure},
     runtime::{ContainerSpec, ContainerState, RuntimeError, SandboxSpec, SandboxState},
     statics::is_static,
@@ -128,8 +128,11 @@ impl Worker {
         let (shared, pod, sandboxes) = (&self.shared, &snapshot.pod, &snapshot.sandboxes);
         let pod_ips = shared.addresses_of(sandboxes.iter().find(|s| s.id == sandbox_id));
         let live = sandboxes.iter().flat_map(|s| &s.containers).any(ContainerState::is_running);
-        let mut spec = materials::container_spec(shared, pod, container, &pod_ips, attempt, live).await?;
+        // In a kubelet's order, which decides the reason that a container with several faults reports.
+        let prepared = Prepared::new(shared, pod, container, &pod_ips, live).await?;
         let sandbox = materials::sandbox_spec(shared, pod, 0)?;
+        shared.images.fetch(shared, pod, &sandbox, &prepared.images(container)).await?;
+        let mut spec = materials::container_spec(shared, pod, container, &pod_ips, attempt, prepared).await?;
         if let Some(target) = target(pod, &container.name) {
             let running = running(sandboxes, target);
             let missing = || MaterialError::Missing(format!("unable to find target container {target}"));
@@ -140,7 +143,6 @@ impl Worker {
             let dir = sandbox.log_dir.join(&container.name);
             shared.env.offload(move || logs::forget_runs(&dir, attempt.saturating_sub(1))).await;
         }
-        shared.images.fetch(shared, pod, &sandbox, &spec).await?;
         self.await_policies(snapshot, sandbox_id, &pod_ips).await?;
         if spec.image_pull_policy == "Always" {
             // The image has just been pulled.

@@ -88,6 +88,12 @@ pub fn devices(container: &Container, volumes: &BTreeMap<String, Root>) -> Resul
     container.volume_devices.iter().flatten().map(device).collect()
 }
 
+/// The container's mounts of image volumes, with nothing but their images.
+pub fn image_mounts(container: &Container, volumes: &BTreeMap<String, Root>) -> Vec<Mount> {
+    let sources = container.volume_mounts.iter().flatten().filter_map(|mount| volumes.get(&mount.name)?.image.as_ref());
+    sources.map(|source| Mount { image: Some(image(source, String::new())), ..Mount::default() }).collect()
+}
+
 fn image(source: &ImageVolumeSource, sub_path: String) -> MountedImage {
     let given = source.reference.clone().unwrap_or_default();
     MountedImage {

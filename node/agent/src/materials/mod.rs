@@ -12,7 +12,7 @@ mod service_variables;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use container_mounts::{devices, mounts};
+use container_mounts::{devices, image_mounts, mounts};
 use environment::{expand_words, Environment};
 use from_api::FromApi;
 use k8s_openapi::api::{
@@ -31,6 +31,7 @@ use crate::{
     checkpoint::Part,
     constants::{CHECKPOINT_BYTES_MAX, CHECKPOINT_FAILURES_MAX, CHECKPOINT_TURN_S_MAX},
     runtime::{ContainerSpec, Device, Mount},
+    volumes::Root,
 };
 
 /// Why a container's parts cannot be had (yet).
@@ -69,28 +70,63 @@ pub fn log_path(container: &str, attempt: u32) -> String {
     format!("{container}/{attempt}.log")
 }
 
-/// Gathers all that one start of a container needs; volumes are written before it returns. `live`: some container of
-/// the pod runs. What the API does not give now is taken from the pod's checkpoint.
+/// What must be ready before a container's images are pulled.
+pub struct Prepared {
+    volumes: BTreeMap<String, Root>,
+    cdi_devices: Vec<String>,
+}
+
+impl Prepared {
+    /// Writes the pod's volumes and prepares its claims. `live`: some container of the pod runs.
+    ///
+    /// # Errors
+    /// If the source of a volume is missing, a volume cannot be written, or a driver has not prepared a claim.
+    pub async fn new(
+        shared: &Arc<Shared>,
+        pod: &Arc<Pod>,
+        container: &Container,
+        pod_ips: &[String],
+        live: bool,
+    ) -> Result<Self, MaterialError> {
+        let volumes = shared.volumes.prepare(pod, pod_ips, live).await?;
+        let mut cdi_devices = Vec::new();
+        if crate::claims::has_claims(pod) {
+            let request = Box::pin(shared.claims.give(pod, container, live));
+            cdi_devices = shared.checkpoints.fresh_or_last(pod, Part::Devices(&container.name), request).await?;
+        }
+        Ok(Self { volumes, cdi_devices })
+    }
+
+    /// The part of a container's spec that names its image and those of its volumes.
+    pub fn images(&self, container: &Container) -> ContainerSpec {
+        ContainerSpec {
+            name: container.name.clone(),
+            image: container.image.clone().unwrap_or_default(),
+            image_pull_policy: container.image_pull_policy.clone().unwrap_or_else(|| "IfNotPresent".into()),
+            mounts: image_mounts(container, &self.volumes),
+            ..ContainerSpec::default()
+        }
+    }
+}
+
+/// Gathers all that one start of a container needs. What the API does not give now is taken from the pod's checkpoint.
 ///
 /// # Errors
-/// If a ConfigMap, Secret or key that is not optional has never been had, or a volume cannot be written.
+/// If a ConfigMap, Secret or key that is not optional has never been found, or a mount is invalid.
 pub async fn container_spec(
     shared: &Arc<Shared>,
     pod: &Arc<Pod>,
     container: &Container,
     pod_ips: &[String],
     attempt: u32,
-    live: bool,
+    prepared: Prepared,
 ) -> Result<ContainerSpec, MaterialError> {
-    let volumes = shared.volumes.prepare(pod, pod_ips, live).await?;
+    let ContainerSpec { name, image, image_pull_policy, .. } = prepared.images(container);
+    let Prepared { volumes, mut cdi_devices } = prepared;
     let mut env = Environment { shared, pod, container, pod_ips, volumes: &volumes }.variables(attempt).await?;
     let mut mounts = mounts(shared, pod, container, pod_ips, attempt, &volumes, &env).await?;
     let mut devices = devices(container, &volumes)?;
-    let (mut cdi_devices, mut annotations) = (Vec::new(), BTreeMap::new());
-    if crate::claims::has_claims(pod) {
-        let request = Box::pin(shared.claims.give(pod, container, live));
-        cdi_devices = shared.checkpoints.fresh_or_last(pod, Part::Devices(&container.name), request).await?;
-    }
+    let mut annotations = BTreeMap::new();
     // Before the API has listed the pods, any may still be here.
     let is_here = |uid: &str| !shared.knows_pods() || (shared.pod(uid).is_some() && !shared.has_ended(uid));
     for extra in shared.devices.give(pod, container, &is_here).await? {
@@ -131,10 +167,10 @@ pub async fn container_spec(
         }
     }
     Ok(ContainerSpec {
-        name: container.name.clone(),
+        name,
         attempt,
-        image: container.image.clone().unwrap_or_default(),
-        image_pull_policy: container.image_pull_policy.clone().unwrap_or_else(|| "IfNotPresent".into()),
+        image,
+        image_pull_policy,
         command,
         args,
         working_dir: container.working_dir.clone().unwrap_or_default(),

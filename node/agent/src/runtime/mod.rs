@@ -380,7 +380,8 @@ pub trait Runtime: Send + Sync + 'static {
     /// Removes a sandbox with all its containers. Idempotent.
     async fn remove_sandbox(&self, id: &str) -> Result<(), RuntimeError>;
 
-    /// Pulls a container's image if its pull policy says so. Dropping the future cancels the pull.
+    /// Pulls a container's image if its pull policy says so. The spec has only the container's name and its images.
+    /// Dropping the future cancels the pull.
     async fn fetch_image(&self, _sandbox: &SandboxSpec, _spec: &ContainerSpec) -> Result<(), RuntimeError> {
         Ok(())
     }

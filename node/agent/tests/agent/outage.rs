@@ -85,7 +85,7 @@ impl Transport for WithTokens {
 
 /// A registry with one image, for those who know the password.
 #[derive(Default)]
-struct PrivateImage {
+pub struct PrivateImage {
     is_pulled: AtomicBool,
 }
 

@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use serde_json::{json, Value};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use super::{may_mount, mounting, odd_runtime::Odd, plain, Agent, Arc, Env, HollowRuntime, World, NODE};
+use super::{
+    may_mount, mounting, odd_runtime::Odd, outage::PrivateImage, plain, Agent, Arc, Env, HollowRuntime, World, NODE,
+};
 
 #[tokio::test]
 async fn a_volume_without_its_source_is_a_failed_mount() {
@@ -39,6 +41,26 @@ async fn a_volume_without_its_source_is_a_failed_mount() {
     world.api.put("secrets", json!({"metadata": {"name": "absent", "namespace": "default"}}));
     world.phase("secret", "Running").await;
     assert_eq!(world.status("secret")["conditions"][0]["status"], "True");
+}
+
+#[tokio::test]
+async fn a_volume_is_reported_before_the_image_and_the_image_before_the_environment() {
+    let world = World::new();
+    let images = Arc::new(PrivateImage::default());
+    let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
+    let runtime = Arc::new(Odd { images: Some(images), ..Odd::new(hollow) });
+    let _agent = world.agent_with(world.api.client(), runtime).await;
+    for (name, mut spec, reason) in [
+        ("volume", mounting(json!({"secret": {"secretName": "absent"}})), "ContainerCreating"),
+        ("image", plain(), "ErrImageNeverPull"),
+    ] {
+        spec["containers"][0]["imagePullPolicy"] = json!("Never");
+        spec["containers"][0]["envFrom"] = json!([{"configMapRef": {"name": "absent"}}]);
+        world.pod(name, spec);
+        let waiting = || world.status(name)["containerStatuses"][0]["state"]["waiting"].clone();
+        world.until("the cause is shown", || waiting()["message"].is_string()).await;
+        assert_eq!(waiting()["reason"], reason);
+    }
 }
 
 #[tokio::test]

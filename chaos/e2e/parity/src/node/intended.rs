@@ -24,7 +24,6 @@ const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated 
 const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has from its pod's limit.";
 const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
 const EPHEMERAL: &str = "A resize of a pod's own limits also applies to its ephemeral containers.";
-const PULL: &str = "A container's image is pulled after its environment and its mounts are prepared.";
 const WORDS: &str =
     "The errors about a `subPath`, a `fileKeyRef`, `runAsNonRoot` and an ephemeral container's target have other words.";
 const NEVER_RAN: &str =
@@ -39,8 +38,7 @@ const POD_LIMIT: &str = "For a container without a limit, a downward API volume 
 const MISSING_KEY: &str = "A `subPath` that names a missing key is an empty directory outside its volume.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
-pub const INTENDED: [&str; 17] = [
-    PULL,
+pub const INTENDED: [&str; 16] = [
     WORDS,
     NEVER_RAN,
     REJECTED,
@@ -109,10 +107,6 @@ impl State {
         for dropped in self.dropped.iter().chain(&ours.dropped) {
             theirs.events.retain(|event| !event.starts_with(dropped));
             theirs.events.extend(ours.events.iter().filter(|event| event.starts_with(dropped)).cloned());
-        }
-        for container in ours.events.iter().filter_map(|event| event.strip_prefix("Warning Failed ")) {
-            let pulled = format!("Normal Pulled {container}");
-            theirs.events.retain(|event| *event != pulled || ours.events.contains(event));
         }
         if theirs.events.contains("Normal ResizeCompleted") {
             theirs.take_resize(ours);
