@@ -47,7 +47,7 @@ fn check(dir: &Path) -> io::Result<usize> {
     let minutes_max = minutes_max.map_err(|_| io::Error::other("MINUTES must be a whole number"))?;
     let (chosen, revision): (Vec<&str>, _) = (chosen.split_whitespace().collect(), clean_revision()?);
     let makefile = fs::read_to_string("Makefile")?;
-    let parts = parts::all(&makefile, &revision);
+    let parts = parts::all(&makefile);
     if let Some(name) = narrowing_option(&makefile, |name| env::var_os(name).is_some()) {
         return Err(io::Error::other(format!(
             "{name} changes what a part tests: unset it, or run that target directly"
@@ -64,16 +64,24 @@ fn check(dir: &Path) -> io::Result<usize> {
     let is_due = |part: &&Part| if chosen.is_empty() { table.is_open(part) } else { chosen.contains(&&*part.name) };
     let due: Vec<&Part> = parts.iter().filter(is_due).collect();
     for (part, number) in due.iter().zip(1..).take_while(|_| begun.elapsed().as_secs() / 60 < minutes_max) {
-        let row = match reason.is_empty() {
+        let (seeds_of, started) = (table.seeds_of(part, &revision).to_owned(), Instant::now());
+        let (verdict, note) = match reason.is_empty() {
             true => {
-                let log = dir.join(format!("{}.log", part.name));
-                println!("{number} of {}: make {} > {}", due.len(), part.arguments, log.display());
-                make(part, &log, &revision)?
+                let (arguments, log) = (part.arguments(&seeds_of), dir.join(format!("{}.log", part.name)));
+                println!("{number} of {}: make {arguments} > {}", due.len(), log.display());
+                make(&arguments, &log)?
             }
-            false => Row { verdict: Verdict::Skipped, revision: revision.clone(), minutes: 0, note: reason.clone() },
+            false => (Verdict::Skipped, reason.clone()),
         };
-        println!("{}: {:?}", part.name, row.verdict);
-        table = record(&parts, part, row)?;
+        let minutes = started.elapsed().as_secs().div_ceil(60);
+        if clean_revision()? != revision {
+            return Err(io::Error::other(format!(
+                "the revision changed while {} ran; its result is dropped",
+                part.name
+            )));
+        }
+        println!("{}: {verdict:?}", part.name);
+        table = record(&parts, part, Row { verdict, revision: revision.clone(), seeds_of, minutes, note })?;
     }
     print!("\n{}", table.render(&parts));
     Ok(parts.iter().filter(|part| table.is_open(part)).count())
@@ -97,21 +105,18 @@ fn record(parts: &[Part], part: &Part, row: Row) -> io::Result<Table> {
     fs::rename(new, TABLE).map(|()| table)
 }
 
-fn make(part: &Part, log: &Path, revision: &str) -> io::Result<Row> {
-    let (output, begun, mut make) = (File::create(log)?, Instant::now(), Command::new("make"));
+/// Returns the verdict and the last line of the output.
+fn make(arguments: &str, log: &Path) -> io::Result<(Verdict, String)> {
+    let (output, mut make) = (File::create(log)?, Command::new("make"));
     // A part may skip nothing.
-    make.arg("--no-print-directory").args(part.arguments.split(' ')).env("COMPLETE", "1");
+    make.arg("--no-print-directory").args(arguments.split(' ')).env("COMPLETE", "1");
     for name in OWN_OPTIONS.into_iter().chain(["MAKEFLAGS"]) {
         make.env_remove(name);
     }
     let status = make.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).status()?;
-    if clean_revision()? != revision {
-        return Err(io::Error::other(format!("the revision changed while {} ran; its result is dropped", part.name)));
-    }
     let printed = String::from_utf8_lossy(&fs::read(log)?).into_owned();
     let note = last_line(&printed, &env::current_dir()?, &env::home_dir().unwrap_or_default());
-    let verdict = if status.success() { Verdict::Passed } else { Verdict::Failed };
-    Ok(Row { verdict, revision: revision.into(), minutes: begun.elapsed().as_secs().div_ceil(60), note })
+    Ok((if status.success() { Verdict::Passed } else { Verdict::Failed }, note))
 }
 
 /// An option with which a partial run would pass for a whole one.

@@ -46,20 +46,29 @@ const NO_SUITES: [&str; 2] = ["e2e-short", "e2e-machines-down"];
 
 pub struct Part {
     pub name: String,
-    pub arguments: String,
+    pub template: String,
 }
 
-/// Each `revision`, a commit's hash, gets seeds of its own.
-pub fn all(makefile: &str, revision: &str) -> Vec<Part> {
-    let prefix = 1 + revision.get(..5).and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or_default();
+impl Part {
+    pub fn has_seeds(&self) -> bool {
+        self.template.contains(SEED_PREFIX)
+    }
+
+    /// The arguments of `make`. Each `revision`, a commit's hash, gets seeds of its own.
+    pub fn arguments(&self, revision: &str) -> String {
+        let prefix = 1 + revision.get(..5).and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or_default();
+        self.template.replace(SEED_PREFIX, &prefix.to_string())
+    }
+}
+
+pub fn all(makefile: &str) -> Vec<Part> {
     let is_suite =
         |target: &&str| (target.starts_with("e2e-") || target.starts_with("bench-")) && !NO_SUITES.contains(target);
     let mut parts: Vec<Part> = Vec::new();
-    for (name, arguments) in CHECKS.into_iter().chain(make_targets(makefile).filter(is_suite).map(|name| (name, name)))
-    {
+    for (name, template) in CHECKS.into_iter().chain(make_targets(makefile).filter(is_suite).map(|name| (name, name))) {
         // A target that sets a variable has two lines.
         if parts.iter().all(|part| part.name != name) {
-            parts.push(Part { name: name.into(), arguments: arguments.replace(SEED_PREFIX, &prefix.to_string()) });
+            parts.push(Part { name: name.into(), template: template.into() });
         }
     }
     parts
@@ -80,15 +89,15 @@ mod tests {
 
     #[test]
     fn each_part_is_a_target_and_each_suite_is_a_part() {
-        let parts = all(MAKEFILE, "000ff123");
+        let parts = all(MAKEFILE);
         for part in &parts {
             assert!(
-                make_targets(MAKEFILE).any(|target| part.arguments.split(' ').next() == Some(target)),
+                make_targets(MAKEFILE).any(|target| part.template.split(' ').next() == Some(target)),
                 "{}",
                 part.name
             );
         }
-        let arguments: Vec<&str> = parts.iter().map(|part| &*part.arguments).collect();
+        let arguments: Vec<String> = parts.iter().map(|part| part.arguments("000ff123")).collect();
         for expected in ["e2e-upgrade", "bench-api", "parity LEVEL=node FLAGS=--shrink=0 SEEDS_PARITY=256000..256299"] {
             assert_eq!(arguments.iter().filter(|one| **one == expected).count(), 1, "{expected}");
         }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, fmt::Write};
 use super::parts::Part;
 
 const HEAD: &str = "| Part | Result | Revision | Minutes | Last line, or reason |\n|---|---|---|---|---|\n";
+const OTHER_SEEDS: &str = " with the seeds of ";
 const NOTE_CHARS_MAX: usize = 160;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub enum Verdict {
 pub struct Row {
     pub verdict: Verdict,
     pub revision: String,
+    /// The revision from which the seeds were derived.
+    pub seeds_of: String,
     pub minutes: u64,
     pub note: String,
 }
@@ -34,7 +37,17 @@ impl Table {
             let mut verdicts = [Verdict::Passed, Verdict::Failed, Verdict::Skipped].into_iter();
             let verdict = verdicts.find(|known| format!("{known:?}") == verdict)?;
             let note = note.trim_matches('`').to_owned();
-            Some((name.to_owned(), Row { verdict, revision: revision.into(), minutes: minutes.parse().ok()?, note }))
+            let (revision, seeds_of) = revision.split_once(OTHER_SEEDS).unwrap_or((revision, revision));
+            Some((
+                name.to_owned(),
+                Row {
+                    verdict,
+                    revision: revision.into(),
+                    seeds_of: seeds_of.into(),
+                    minutes: minutes.parse().ok()?,
+                    note,
+                },
+            ))
         };
         Self(text.lines().filter_map(row).collect())
     }
@@ -51,13 +64,21 @@ impl Table {
         self.0.get(&part.name).is_none_or(|row| row.verdict == Verdict::Failed)
     }
 
+    /// The revision whose seeds `part` uses at `revision`. A failed part keeps its seeds, because others could pass
+    /// without a fix.
+    pub fn seeds_of<'a>(&'a self, part: &Part, revision: &'a str) -> &'a str {
+        let failed = self.0.get(&part.name).filter(|row| row.verdict == Verdict::Failed && part.has_seeds());
+        failed.map_or(revision, |row| &row.seeds_of)
+    }
+
     pub fn render(&self, parts: &[Part]) -> String {
         let mut text = HEAD.to_owned();
         for Part { name, .. } in parts {
             let _ = match self.0.get(name) {
-                Some(Row { verdict, revision, minutes, note }) => {
+                Some(Row { verdict, revision, seeds_of, minutes, note }) => {
+                    let seeds = if seeds_of == revision { String::new() } else { format!("{OTHER_SEEDS}{seeds_of}") };
                     let note = if note.is_empty() { String::new() } else { format!("`{note}`") };
-                    writeln!(text, "| {name} | {verdict:?} | {revision} | {minutes} | {note} |")
+                    writeln!(text, "| {name} | {verdict:?} | {revision}{seeds} | {minutes} | {note} |")
                 }
                 None => writeln!(text, "| {name} | Not run | | | |"),
             };
@@ -72,7 +93,7 @@ mod tests {
 
     #[test]
     fn a_check_resumes_with_what_has_failed_or_has_not_run() {
-        let parts = ["a", "b", "c", "d"].map(|name| Part { name: name.into(), arguments: String::new() });
+        let parts = ["a", "b", "c", "d"].map(|name| Part { name: name.into(), template: String::new() });
         let mut table = Table::default();
         let long = "x".repeat(NOTE_CHARS_MAX + 1);
         for (name, verdict, note) in [
@@ -80,11 +101,33 @@ mod tests {
             ("b", Verdict::Failed, &long),
             ("c", Verdict::Skipped, ""),
         ] {
-            table.set(name, Row { verdict, revision: "0a1b".into(), minutes: 2, note: note.into() });
+            table.set(
+                name,
+                Row { verdict, revision: "0a1b".into(), seeds_of: "0a1b".into(), minutes: 2, note: note.into() },
+            );
         }
         let text = table.render(&parts);
         assert!(text.contains(&format!("| b | Failed | 0a1b | 2 | `{}` |", &long[1..])), "{text}");
         assert_eq!(Table::parse(&text), table);
         assert_eq!(parts.each_ref().map(|part| table.is_open(part)), [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_part_keeps_its_seeds_until_it_passes() {
+        let parts = [Part { name: "a".into(), template: "@0..@9".into() }];
+        let mut table = Table::default();
+        for (revision, verdict, cell) in [
+            ("01", Verdict::Failed, "01"),
+            ("02", Verdict::Failed, "02 with the seeds of 01"),
+            ("03", Verdict::Passed, "03 with the seeds of 01"),
+            ("04", Verdict::Failed, "04"),
+        ] {
+            let seeds_of = table.seeds_of(&parts[0], revision).into();
+            table.set("a", Row { verdict, revision: revision.into(), seeds_of, minutes: 2, note: String::new() });
+            let text = table.render(&parts);
+            assert!(text.contains(&format!("| {cell} |")), "{text}");
+            table = Table::parse(&text);
+        }
+        assert_eq!(table.seeds_of(&Part { name: "a".into(), template: "test".into() }, "05"), "05");
     }
 }
