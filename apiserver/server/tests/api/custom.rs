@@ -16,7 +16,7 @@ use serde_json::{json, Value};
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+pub const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const WIDGETS: &str = "/apis/example.com/v1/namespaces/default/widgets";
 const WIDGET_KEYS: &str = "/registry/example.com/widgets/";
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use keelstone_custom::definition::condition;
 use keelstone_env::Env;
 use keelstone_storage::testing::MemoryKv;
 use proptest::{
@@ -14,9 +15,11 @@ use proptest::{
 use serde_json::{json, Value};
 use tokio::time::sleep;
 
-use crate::support::{admin, slow::SlowKv, start_on, TestServer};
+use crate::{
+    custom::DEFINITIONS,
+    support::{admin, slow::SlowKv, start_on, TestServer},
+};
 
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const KEYS: &str = "/registry/apiextensions.k8s.io/";
 const WRITE_TIME: Duration = Duration::from_millis(10);
 /// Shorter than the resync interval, which would hide a missed change.
@@ -77,14 +80,12 @@ fn fault(definition: &Value, all: &[Value], masters: usize) -> Option<&'static s
     let accepted = |definition: &Value| definition["status"]["acceptedNames"]["shortNames"].clone();
     let wanted = &definition["spec"]["names"]["shortNames"];
     let is_taken = all.iter().any(|other| other != definition && accepted(other) == *wanted);
-    let mut conditions = definition["status"]["conditions"].as_array().into_iter().flatten();
-    let names = conditions.find(|condition| condition["type"] == "NamesAccepted");
-    match names.map(|names| names["status"] == "True") {
+    match condition(definition, "NamesAccepted").map(|names| names["status"] == "True") {
         _ if definition["metadata"]["deletionTimestamp"].is_string() => Some("is still terminating"),
         None => Some("has no decision about its names"),
         Some(false) if !is_taken => Some("waits for a free name"),
         Some(true) if accepted(definition) != *wanted => Some("has its former name"),
-        // As in Kubernetes, two masters can give one name to two definitions at the same moment.
+        // Each master decides from its own cache, so two can give one name to two definitions at the same moment.
         Some(true) if is_taken && masters == 1 => Some("shares its name"),
         Some(_) => None,
     }

@@ -48,20 +48,23 @@ pub async fn run(arguments: &Arguments, kubeconfig: &Path) -> Outcome<()> {
     let registry = Registry::open(images, home.join("registry")).await?;
     tokio::spawn(registry.answer(TcpListener::bind(address).await?));
     let suite = Suite::new(&arguments.programs, &arguments.report, kubeconfig.into(), &home)?.with_nodes(nodes);
-    let judged = judge(arguments, &suite).await;
+    let judged = judge(arguments, &suite, nodes).await;
     std::fs::remove_dir_all(home)?;
     judged
 }
 
-async fn judge(arguments: &Arguments, suite: &Suite) -> Outcome<()> {
+async fn judge(arguments: &Arguments, suite: &Suite, nodes: u32) -> Outcome<()> {
     let mut results = listed(Results::read(&arguments.results)?, suite.names().await?);
-    let (chosen, too_large): (Vec<_>, Vec<_>) =
-        choose(arguments, &results).into_iter().partition(|name| Some(nodes_needed(name)) <= arguments.nodes);
+    let chosen = choose(arguments, &results);
+    if chosen.is_empty() {
+        return Err(Failure::impossible("no such test, or all stay out; the gates are parallel and serial"));
+    }
+    let (chosen, too_large): (Vec<_>, Vec<_>) = chosen.into_iter().partition(|name| nodes_needed(name) <= nodes);
     for name in too_large {
         println!("not run without WORKERS={}: {name}", nodes_needed(&name));
     }
     if chosen.is_empty() {
-        return Err(Failure::impossible("no such test, or all stay out; the gates are parallel and serial"));
+        return Err(Failure::impossible("each selected test needs more workers: set WORKERS as shown above"));
     }
     // A run of one part has nothing to go on with, and leaves the place of a longer run alone.
     let file = (parts(&chosen, arguments.part.get()).len() > 1).then(|| arguments.report.join("left.txt"));

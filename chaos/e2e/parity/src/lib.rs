@@ -6,6 +6,7 @@
 pub mod alike;
 pub mod compare;
 pub mod controllers;
+mod events;
 pub mod generate;
 pub mod intended;
 pub mod level;

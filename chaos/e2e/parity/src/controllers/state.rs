@@ -5,13 +5,15 @@ use std::{
     sync::LazyLock,
 };
 
-use keelstone_client::constants::EVENT_BURST_MAX;
 use keelstone_machinery::{meta, names::GENERATED_PREFIX_CHARS_MAX};
 use regex::{Captures, Regex};
 use serde_json::{json, Map, Value};
 
 use super::{cluster::Cached, endpoints};
-use crate::plain::{items, pattern_of};
+use crate::{
+    events::at_limit,
+    plain::{items, pattern_of},
+};
 
 /// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
@@ -83,17 +85,6 @@ pub(super) struct State {
     refusal: Option<u16>,
 }
 
-fn limited(events: &[Cached]) -> BTreeSet<String> {
-    let mut counts = BTreeMap::<_, u64>::new();
-    for (_, event) in events {
-        let (object, of) = (&event.0["involvedObject"], &event.0["type"]);
-        let key = [&object["uid"], &object["kind"], of].map(|word| word.as_str().unwrap_or_default());
-        *counts.entry(key).or_default() += event.0["count"].as_u64().unwrap_or(1);
-    }
-    counts.retain(|_, count| *count >= EVENT_BURST_MAX.into());
-    counts.into_keys().map(|[_, kind, of]| format!("{kind} {of} ")).collect()
-}
-
 impl State {
     pub fn new(names: &mut Names, all: Vec<Cached>, refusal: Option<u16>) -> Self {
         let (events, mut objects): (Vec<_>, Vec<_>) = all.into_iter().partition(|(kind, _)| *kind == "Event");
@@ -115,7 +106,9 @@ impl State {
         Self {
             objects: objects.into_iter().map(read).collect(),
             events: events.iter().filter_map(event).collect(),
-            limited: limited(&events),
+            limited: at_limit(events.iter().map(|(_, event)| &event.0))
+                .map(|(kind, of)| format!("{kind} {of} "))
+                .collect(),
             refusal,
         }
     }
@@ -269,6 +262,8 @@ fn without_zeros(value: Value) -> Option<Value> {
 mod tests {
     use std::sync::Arc;
 
+    use keelstone_client::constants::EVENT_BURST_MAX;
+
     use super::*;
 
     /// A DaemonSet's pods on two nodes. The one on the node `updated` has the newer template.
@@ -304,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn kubernetes_may_lack_an_event_only_after_a_full_burst_of_its_type_for_one_object() {
+    fn kubernetes_may_lack_events_of_a_kind_and_type_only_after_one_object_has_a_full_burst() {
         let is_excused = |(uid, count, ours_only): (&str, u32, &str)| {
             let event = |(uid, count): (&str, u32)| {
                 let object = json!({"kind": "Job", "uid": uid});

@@ -7,9 +7,7 @@ use std::{
 };
 
 use http::Method;
-use keelstone_client::{
-    constants::EVENT_BURST_MAX, ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions,
-};
+use keelstone_client::{ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions};
 use regex::Regex;
 use serde_json::{json, Value};
 use tokio::time::sleep;
@@ -22,6 +20,7 @@ use super::{
     state::State,
 };
 use crate::{
+    events::at_limit,
     plain::{items, pattern_of},
     program::NAMESPACE,
     steps::{failure, picked, refusal},
@@ -118,10 +117,7 @@ impl<'a> Run<'a> {
         let pod = json!(self.api("pods").get(POD).await?);
         let events = self.api("events").list(&ListOptions::default()).await?.items;
         let events: Vec<Value> = events.iter().map(|event| json!(event)).collect();
-        let count = |of: &str| -> u64 {
-            events.iter().filter(|event| event["type"] == of).map(|event| event["count"].as_u64().unwrap_or(1)).sum()
-        };
-        let dropped = ["Normal", "Warning"].into_iter().filter(|of| count(of) >= EVENT_BURST_MAX.into()).collect();
+        let dropped = at_limit(&events).map(|(_, of)| of.to_owned()).collect();
         let events = events.iter().filter_map(|event| self.steady(event)).collect();
         let mut state = State { pod, events, dropped, views: Default::default(), outcome: self.outcome.clone() };
         let view = |(_, status): (&str, &Value)| {

@@ -38,7 +38,7 @@ pub(super) struct State {
     /// Each as its type, its reason and its container.
     pub events: BTreeSet<String>,
     /// The node has reported as many events of these types as it may for one pod, and drops further ones.
-    pub dropped: Vec<&'static str>,
+    pub dropped: Vec<String>,
     /// What each running container sees.
     pub views: BTreeMap<String, Value>,
     /// What the last step has read, or why it was refused.

@@ -47,7 +47,9 @@ static REPLACEMENT: LazyLock<Regex> =
 static REVISION: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"^/ControllerRevision [^/]*$"));
 /// The places that change when a StatefulSet or a DaemonSet gets a new revision.
 static ROLLOUT: LazyLock<Regex> = LazyLock::new(|| {
-    pattern_of(r"^/(ControllerRevision|Pod) |^/(StatefulSet|DaemonSet|PodDisruptionBudget) .*/status/|^/events/")
+    pattern_of(
+        r"^/(ControllerRevision|Pod) |^/(StatefulSet|DaemonSet|PodDisruptionBudget) .*/status/|^/events/(StatefulSet|DaemonSet) ",
+    )
 });
 /// The places that change when a Deployment loses its last ReplicaSet.
 static LOST_HISTORY: LazyLock<Regex> = LazyLock::new(|| {
