@@ -197,8 +197,8 @@ lint: lint-code lint-python lint-shell lint-web doc
 # Debian's programs, so that all get the same verdict.
 lint-python:
 	@$(SCRIPTS)/deps python
-	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,etcd,guide,monitoring} sim-tests/xtask/dist
-	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,etcd,guide,monitoring} sim-tests/xtask/dist
+	mypy="$$($(SCRIPTS)/program mypy)" && "$$mypy" --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,etcd,guide,monitoring} sim-tests/xtask/dist
+	flake8="$$($(SCRIPTS)/program flake8)" && "$$flake8" --max-line-length 120 chaos/e2e/{bed,clients,etcd,guide,monitoring} sim-tests/xtask/dist
 
 lint-shell: deps-test
 	shellcheck --external-sources $(SCRIPTS)/{lint-go,package} $$(grep -rlE '^#(!.*sh$$| shellcheck shell)' sim-tests/xtask/dist chaos/e2e/dist)
@@ -482,7 +482,7 @@ e2e-kubeadm: deps build-chaos
 	@kubeadm="$$($(SCRIPTS)/program kubeadm)" && KUBEADM="$$kubeadm" \
 		chaos/e2e/on-bed chaos/e2e/kubeadm/cases.txt $(BIN)/keelstone-chaos $(DIR)/kubeadm $(BIN)/keelstone
 
-## Test the Python, Java (fabric8) and JavaScript clients (root, micromamba)
+## Test the Python, Java (fabric8) and JavaScript clients (root, Java, Maven)
 e2e-clients: deps build-chaos
 	@$(SCRIPTS)/deps clients
 	@clients="$$(chaos/e2e/clients/fetch)" && CLIENTS="$$clients" \

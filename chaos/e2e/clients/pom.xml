@@ -7,7 +7,7 @@
     <dependency>
       <groupId>io.fabric8</groupId>
       <artifactId>kubernetes-client</artifactId>
-      <version>7.9.0</version>
+      <version>8.0.0</version>
     </dependency>
   </dependencies>
 </project>

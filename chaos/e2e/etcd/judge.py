@@ -46,8 +46,8 @@ def run(test: str, seconds: int, log: Path, given: argparse.Namespace) -> int:
         (root / "tests/fixtures").symlink_to(given.fixtures)
         (root / "bin").symlink_to(given.directory / "bin")
         (root / given.sample.name).symlink_to(given.sample)
-        command = [OFFLINE, "unshare", "--pid", "--kill-child", "--mount-proc", "timeout", "--signal=KILL",
-                   str(seconds + GRACE_SECONDS), given.suites / suite, "-test.v=test2json", f"-test.run=^{name}$",
+        command = [str(OFFLINE), "unshare", "--pid", "--kill-child", "--mount-proc", "timeout", "--signal=KILL",
+                   str(seconds + GRACE_SECONDS), str(given.suites / suite), "-test.v=test2json", f"-test.run=^{name}$",
                    f"-test.timeout={seconds}s"]
         variables = {"PATH": os.environ["PATH"], "HOME": temporary, "TMPDIR": temporary, "RESULTS_DIR": temporary}
         # As for etcd's pull requests: `common` runs on one member without TLS, and on three with it.

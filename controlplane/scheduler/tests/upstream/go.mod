@@ -1,6 +1,6 @@
 module keelstone/scheduler-upstream
 
-go 1.26.0
+go 1.27.0
 
 require k8s.io/kubernetes v1.37.3
 
