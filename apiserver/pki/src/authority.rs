@@ -273,6 +273,7 @@ mod tests {
             let (root, authority) = authority(algorithm);
             let mut roots = RootCertStore::empty();
             roots.add(CertificateDer::from_pem_slice(root.as_bytes()).unwrap()).unwrap();
+            #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the only provider")]
             let provider = Arc::new(rustls::crypto::ring::default_provider());
             let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().unwrap();
             let accepted = |usages: &[&str], name: &str, at: i64| {

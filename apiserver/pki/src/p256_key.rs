@@ -30,7 +30,7 @@ impl P256Key {
     }
 
     fn new(key: SigningKey) -> Self {
-        Self { public: key.verifying_key().to_encoded_point(false).as_bytes().to_vec(), key }
+        Self { public: key.verifying_key().to_sec1_point(false).as_bytes().to_vec(), key }
     }
 
     /// In PKCS #8.

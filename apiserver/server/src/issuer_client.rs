@@ -46,7 +46,7 @@ impl HttpsProxy {
         if is_local || exceptions.iter().any(|name| name == "*") {
             return Ok(None);
         }
-        let matcher = Matcher::builder().https(&self.url).no(exceptions.join(",")).build();
+        let matcher = Matcher::builder().https(&self.url).no(exceptions.join(",")).build_lossy();
         let Some(proxy) = matcher.intercept(url) else { return Ok(None) };
         if !matches!(proxy.uri().scheme_str(), Some("http" | "https")) {
             return Err(format!("HTTPS_PROXY is {}: name an HTTP proxy, or add {host} to NO_PROXY", proxy.uri()));

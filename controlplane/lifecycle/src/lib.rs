@@ -55,5 +55,5 @@ fn new_secret(random: &dyn Random) -> String {
 
 /// SHA-256 in hexadecimal.
 fn hash(bytes: impl AsRef<[u8]>) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    base16ct::lower::encode_string(&Sha256::digest(bytes))
 }

@@ -34,11 +34,12 @@ impl Controllers {
         let Self { config, selection, manifests_dir, keys, host, admin } = self;
         // The guard fences its writes, so that a former leader cannot apply an older file.
         let admin = context.client.guard().map(|guard| admin.guarded(guard.clone()));
-        let manifests = async { Some(manifests::keep_applied(admin.as_ref()?, manifests_dir.as_ref()?, &host).await) };
+        let manifests =
+            async { match manifests::keep_applied(admin.as_ref()?, manifests_dir.as_ref()?, &host).await {} };
         tokio::select! {
             biased;
             () = run_selected(context, informers, config, keys, selection) => {}
-            Some(never) = manifests => match never {},
+            Some(()) = manifests => {}
         }
     }
 }

@@ -75,6 +75,7 @@ fn config(certificate: &[u8], key: &[u8]) -> io::Result<Arc<ServerConfig>> {
     let chain: Vec<CertificateDer<'static>> =
         CertificateDer::pem_slice_iter(certificate).collect::<Result<_, _>>().map_err(io::Error::other)?;
     let key = PrivateKeyDer::from_pem_slice(key).map_err(io::Error::other)?;
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the only provider")]
     let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
     let mut config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(io::Error::other)?;

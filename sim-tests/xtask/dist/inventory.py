@@ -41,7 +41,8 @@ def license_texts(directory: Path) -> list[str]:
     return [file.read_text(errors="replace") for file in files if LICENSE_FILE.match(file.name) and file.is_file()]
 
 
-def crates(target: str, toolchain: Path) -> Iterator[Component]:
+def crates(target: str) -> Iterator[Component]:
+    licenses = Path(output("rustc", "--print", "sysroot").strip()) / "share/doc/rust/licenses"
     # `cargo metadata` alone would also list the dependencies of tests and of other programs.
     tree = output("cargo", "tree", "--locked", "--target", target, "--edges", "normal,no-proc-macro",
                   "--prefix", "none", "-p", "keelstone", "-p", "keelstone-chaos")
@@ -53,14 +54,14 @@ def crates(target: str, toolchain: Path) -> Iterator[Component]:
             texts = license_texts(Path(crate["manifest_path"]).parent)
             if not texts:
                 # The crate was published without its license file.
-                standard = (toolchain / f"share/doc/rust/licenses/{name}.txt" for name in expression.split())
+                standard = (licenses / f"{name}.txt" for name in expression.split())
                 authors = ", ".join(crate["authors"]) or f"the authors of {crate['name']}"
                 texts = [f"Copyright {authors}\n\n{file.read_text()}" for file in standard if file.exists()][:1]
             yield Component("cargo", crate["name"], crate["version"], texts, expression)
 
 
 def standard_libraries(toolchain: Path) -> Iterator[Component]:
-    rust = output(toolchain / "bin/rustc", "--version").split()[1]
+    rust = output("rustc", "--version").split()[1]
     apache = (COMMON_LICENSES / "Apache-2.0").read_text()
     yield Component("generic", "rust-std", rust, [apache], "MIT OR Apache-2.0")
     gcc = next(toolchain.glob("lib/gcc/*/*")).name
@@ -131,7 +132,7 @@ def main() -> None:
     parser.add_argument("--sbom", type=Path, required=True, help="the file to write")
     parser.add_argument("--licenses", type=Path, help="the file to write")
     given = parser.parse_args()
-    found = [*crates(given.target, given.toolchain), *standard_libraries(given.toolchain), *go_modules(given.bundle),
+    found = [*crates(given.target), *standard_libraries(given.toolchain), *go_modules(given.bundle),
              *(one for deb in given.debs for one in debian_packages(deb.resolve()))]
     components = sorted({one.purl(): one for one in found}.values(), key=Component.purl)
     given.sbom.write_text(sbom(given.version, components))

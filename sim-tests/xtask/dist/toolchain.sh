@@ -1,17 +1,17 @@
 # shellcheck shell=bash disable=SC2034 # the scripts that source this file use its variables
-# The compilers of `make dist` for $architecture. They link with glibc 2.28, whichever version this machine has.
+# The C and C++ compilers of `make dist` for $architecture. They link with glibc 2.28, whichever version this machine has.
 dist=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 root=$(realpath "$dist/../../..")
 scripts=$root/sim-tests/xtask/scripts
 cache=${KEELSTONE_CACHE:-$HOME/.cache/keelstone}
-glibc=2.28 gcc=14.3.0 rust=1.94.0
+glibc=2.28 gcc=15.2.0
 case ${architecture:?} in
     amd64) cpu=x86_64 ;;
     arm64) cpu=aarch64 ;;
     *) echo "unknown architecture \"$architecture\"; expected amd64 or arm64" >&2; exit 2 ;;
 esac
 target=$cpu-unknown-linux-gnu
-toolchain=$cache/toolchain-$rust-$gcc-$glibc
+toolchain=$cache/toolchain-$gcc-$glibc
 # The prefix of gcc, g++, ar, strip and readelf.
 tools=$toolchain/bin/$cpu-conda-linux-gnu
 
@@ -20,7 +20,7 @@ if [ ! -e "$toolchain/complete" ]; then
     echo "fetching the compilers once, into $toolchain" >&2
     rm -rf "$toolchain"
     micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$toolchain" \
-        rust{,-std-aarch64-unknown-linux-gnu}=$rust gxx_impl_linux-{64,aarch64}=$gcc sysroot_linux-{64,aarch64}=$glibc >&2
+        gxx_impl_linux-{64,aarch64}=$gcc sysroot_linux-{64,aarch64}=$glibc >&2
     # These files would make each program search for its libraries in $toolchain.
     rm -f "$toolchain"/lib/gcc/*/*/specs
     touch "$toolchain/complete"

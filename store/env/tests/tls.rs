@@ -12,6 +12,15 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const VERSIONS: [TlsVersion; 2] = [TlsVersion::Tls12, TlsVersion::Tls13];
 const NAMED: &str = "-addext subjectAltName=DNS:server";
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the only provider")]
+fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+fn client_builder() -> rustls::ConfigBuilder<rustls::ClientConfig, rustls::WantsVerifier> {
+    rustls::ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap()
+}
+
 /// A folder with the authority `ca` and the self-signed `server`.
 struct Folder(tempfile::TempDir);
 
@@ -191,7 +200,7 @@ async fn a_certificate_without_its_key_opens_nothing() {
         let server = ServerTls { certificate, key, ..folder.server("server", "ca", version) };
         let server = Env::os().tls().server(&server).unwrap();
         for (certificate, key) in [("ann", "ann"), ("ann", "server"), ("ca", "ca"), ("ca", "server")] {
-            let client = rustls::ClientConfig::builder().with_root_certificates(roots.clone());
+            let client = client_builder().with_root_certificates(roots.clone());
             let client = client.with_client_cert_resolver(folder.mismatched(certificate, key));
             let (near, far) = tokio::io::duplex(1 << 16);
             let connect =
@@ -213,7 +222,8 @@ async fn a_client_that_does_not_verify_takes_any_server_and_learns_no_identity()
     let (unverified, verifying) = (unverified.unwrap(), verifying.unwrap());
     for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
         for (certificate, key) in [("old", "old"), ("server", "old")] {
-            let server = rustls::ServerConfig::builder_with_protocol_versions(&[version]).with_no_client_auth();
+            let server = rustls::ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[version]);
+            let server = server.unwrap().with_no_client_auth();
             let server = Arc::new(server.with_cert_resolver(folder.mismatched(certificate, key)));
             for (client, expected) in [(&unverified, Some(None)), (&verifying, None)] {
                 let (near, far) = tokio::io::duplex(1 << 16);
@@ -348,7 +358,7 @@ async fn a_port_that_verifies_clients_in_the_handshake_resumes_no_session() {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(own.cert.der().clone()).unwrap();
         let key = PrivateKeyDer::try_from(ann.signing_key.serialize_der()).unwrap();
-        let client = rustls::ClientConfig::builder().with_root_certificates(roots);
+        let client = client_builder().with_root_certificates(roots);
         let client = client.with_client_auth_cert(vec![ann.cert.der().clone()], key).unwrap();
         let client = tokio_rustls::TlsConnector::from(Arc::new(client));
         for _ in 0..2 {

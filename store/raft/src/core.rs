@@ -18,7 +18,7 @@ use keelstone_env::{
 };
 use keelstone_mvcc::Mvcc;
 use keelstone_wal::Wal;
-use openraft::{async_runtime::WatchReceiver, errors::ClientWriteError, raft::WriteResult};
+use openraft::{async_runtime::WatchReceiver, errors::ClientWriteError, raft::WriteOption, raft::WriteResult};
 use tokio::{
     sync::{watch, Mutex},
     time::Instant,
@@ -132,7 +132,7 @@ impl Core {
         if !self.hears_quorum() && !bug::planted(Bug::CommitWithoutQuorum) {
             return refused();
         }
-        match self.raft.client_write_many(commands.into_iter().map(Proposal)).await {
+        match self.raft.client_write_many(commands.into_iter().map(Proposal), WriteOption::default()).await {
             // Fused: a caller that waits for one answer too many, because the member stopped, gets None again.
             Ok(results) => results.map(outcome).fuse().boxed(),
             // The log's task is gone: it never saw the commands.

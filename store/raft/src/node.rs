@@ -138,7 +138,11 @@ impl RaftNode {
             log: model::Entry::of(last),
             is_restored: owner.old_members().is_some(),
         });
-        let raft = Raft::new(config.id, Arc::new(options), network, log.traced(trace), machine).await?;
+        let raft = Raft::new(config.id, Arc::new(options), network, log.traced(trace), machine).await;
+        let raft = raft.map_err(|error| match error {
+            openraft::errors::RaftError::Fatal(fatal) => fatal.into(),
+            openraft::errors::RaftError::APIError(error) => settings_refused(&error),
+        })?;
         // The metrics show an empty membership until Raft's task has begun, which its first answer proves.
         raft.with_raft_state(|_| ()).await?;
         let is_checked = !owner.catching_up && owner.old_members().is_none();
@@ -500,5 +504,9 @@ fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
         ..Config::default()
     }
     .validate()
-    .map_err(|error| RaftError::Fatal(format!("openraft refuses its settings: {error}")))
+    .map_err(|error| settings_refused(&error))
+}
+
+fn settings_refused(error: &openraft::ConfigError) -> RaftError {
+    RaftError::Fatal(format!("openraft refuses its settings: {error}"))
 }

@@ -26,7 +26,10 @@ impl CertificateDetails {
             [one] => one.as_str().ok().filter(|uid| !uid.is_empty()).ok_or("its UID is empty or no text")?,
             _ => return Err(format!("it has {} UIDs", uids.len())),
         };
-        Ok(Self { uid: uid.to_owned(), credential_id: format!("X509SHA256={:x}", Sha256::digest(der)) })
+        Ok(Self {
+            uid: uid.to_owned(),
+            credential_id: format!("X509SHA256={}", base16ct::lower::encode_string(&Sha256::digest(der))),
+        })
     }
 
     /// Completes the user of this certificate.

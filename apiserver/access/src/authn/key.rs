@@ -3,8 +3,8 @@
 use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
 use keelstone_pki::KeyKind;
 use p256::{
-    ecdsa::signature::{rand_core::OsRng, RandomizedSigner, Signer, Verifier},
-    pkcs8::{DecodePrivateKey, EncodePublicKey, PrivateKeyInfo},
+    ecdsa::signature::{Signer, Verifier},
+    pkcs8::{DecodePrivateKey, EncodePublicKey, PrivateKeyInfoRef},
     SecretKey,
 };
 use ring::{
@@ -26,8 +26,9 @@ pub enum PrivateKey {
     Es256(p256::ecdsa::SigningKey),
     /// With nonces from the kernel.
     Es256Random(Box<EcdsaKeyPair>),
-    /// These two always take their nonces from the kernel.
+    /// With nonces from the kernel.
     Es384(Box<EcdsaKeyPair>),
+    /// With the nonces of RFC 6979.
     Es512(Box<p521::ecdsa::SigningKey>),
     Rs256(Box<RsaKeyPair>),
 }
@@ -45,7 +46,7 @@ impl PrivateKey {
             Ok(PrivateKeyDer::Pkcs1(key)) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok().map(rsa),
             Ok(PrivateKeyDer::Pkcs8(key)) => {
                 let der = key.secret_pkcs8_der();
-                let large = || Self::on_large_curve(PrivateKeyInfo::try_from(der).ok()?.private_key);
+                let large = || Self::on_large_curve(PrivateKeyInfoRef::try_from(der).ok()?.private_key.as_bytes());
                 let read = SecretKey::from_pkcs8_der(der).ok().map(ec).or_else(large);
                 read.or_else(|| RsaKeyPair::from_pkcs8(der).ok().map(rsa))
             }
@@ -72,7 +73,7 @@ impl PrivateKey {
     pub fn with_random_nonces(self) -> Self {
         let Self::Es256(key) = &self else { return self };
         let (algorithm, point) =
-            (&signature::ECDSA_P256_SHA256_FIXED_SIGNING, key.verifying_key().to_encoded_point(false));
+            (&signature::ECDSA_P256_SHA256_FIXED_SIGNING, key.verifying_key().to_sec1_point(false));
         EcdsaKeyPair::from_private_key_and_public_key(
             algorithm,
             &key.to_bytes(),
@@ -98,7 +99,7 @@ impl PrivateKey {
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         match self {
             Self::Es256(key) => Signer::<p256::ecdsa::Signature>::sign(key, message).to_bytes().to_vec(),
-            Self::Es512(key) => key.sign_with_rng(&mut OsRng, message).to_bytes().to_vec(),
+            Self::Es512(key) => Signer::<p521::ecdsa::Signature>::sign(&**key, message).to_bytes().to_vec(),
             Self::Es256Random(pair) | Self::Es384(pair) => {
                 pair.sign(&SystemRandom::new(), message).expect("the kernel gives random bytes").as_ref().to_vec()
             }
@@ -113,8 +114,8 @@ impl PrivateKey {
     }
 }
 
-fn p521_point(key: &p521::ecdsa::SigningKey) -> p521::EncodedPoint {
-    p521::ecdsa::VerifyingKey::from(key).to_encoded_point(false)
+fn p521_point(key: &p521::ecdsa::SigningKey) -> p521::Sec1Point {
+    p521::ecdsa::VerifyingKey::from(key).to_sec1_point(false)
 }
 
 /// A key that verifies tokens, with the one algorithm that Kubernetes uses for its kind.
@@ -127,7 +128,7 @@ pub struct PublicKey {
 
 /// Points are uncompressed, as in SEC 1.
 #[derive(PartialEq, Eq)]
-enum Numbers {
+pub enum Numbers {
     P256(Vec<u8>),
     P384(Vec<u8>),
     P521(Vec<u8>),
@@ -191,16 +192,7 @@ impl PublicKey {
     }
 
     pub fn has_signed(&self, message: &[u8], signed: &[u8]) -> bool {
-        let ec = |algorithm, point| UnparsedPublicKey::new(algorithm, point).verify(message, signed).is_ok();
-        match &self.numbers {
-            // Every request of a pod comes here, and ring's arithmetic is several times as fast as that of the signing key.
-            Numbers::P256(point) => ec(&signature::ECDSA_P256_SHA256_FIXED, point),
-            Numbers::P384(point) => ec(&signature::ECDSA_P384_SHA384_FIXED, point),
-            Numbers::P521(point) => verify_es512(point, message, signed),
-            Numbers::Rsa { n, e } => {
-                RsaPublicKeyComponents { n, e }.verify(&signature::RSA_PKCS1_2048_8192_SHA256, message, signed).is_ok()
-            }
-        }
+        self.numbers.has_signed(self.algorithm(), message, signed)
     }
 
     /// The JSON Web Key (RFC 7517).
@@ -219,8 +211,42 @@ impl PublicKey {
     }
 }
 
-/// Verifies a signature of ES512, which neither ring nor jsonwebtoken knows, with a point in the form of SEC 1.
-pub fn verify_es512(point: &[u8], message: &[u8], signed: &[u8]) -> bool {
+impl Numbers {
+    /// Reads a JSON Web Key, unless it is of another kind.
+    pub fn from_jwk(key: &Value) -> Option<Self> {
+        let number = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?).ok();
+        let point = || Some([vec![4], number("x")?, number("y")?].concat());
+        match (key["kty"].as_str()?, key["crv"].as_str()) {
+            ("EC", Some("P-256")) => point().map(Self::P256),
+            ("EC", Some("P-384")) => point().map(Self::P384),
+            ("EC", Some("P-521")) => point().map(Self::P521),
+            ("RSA", _) => Some(Self::Rsa { n: number("n")?, e: number("e")? }),
+            _ => None,
+        }
+    }
+
+    /// False also if `algorithm`, a token's `alg`, is for another kind of key.
+    pub fn has_signed(&self, algorithm: &str, message: &[u8], signed: &[u8]) -> bool {
+        let ec = |algorithm, point| UnparsedPublicKey::new(algorithm, point).verify(message, signed).is_ok();
+        let rsa = |algorithm, n, e| RsaPublicKeyComponents { n, e }.verify(algorithm, message, signed).is_ok();
+        match (self, algorithm) {
+            // Every request of a pod comes here, and ring's arithmetic is several times as fast as that of the signing key.
+            (Self::P256(point), "ES256") => ec(&signature::ECDSA_P256_SHA256_FIXED, point),
+            (Self::P384(point), "ES384") => ec(&signature::ECDSA_P384_SHA384_FIXED, point),
+            (Self::P521(point), "ES512") => verify_es512(point, message, signed),
+            (Self::Rsa { n, e }, "RS256") => rsa(&signature::RSA_PKCS1_2048_8192_SHA256, n, e),
+            (Self::Rsa { n, e }, "RS384") => rsa(&signature::RSA_PKCS1_2048_8192_SHA384, n, e),
+            (Self::Rsa { n, e }, "RS512") => rsa(&signature::RSA_PKCS1_2048_8192_SHA512, n, e),
+            (Self::Rsa { n, e }, "PS256") => rsa(&signature::RSA_PSS_2048_8192_SHA256, n, e),
+            (Self::Rsa { n, e }, "PS384") => rsa(&signature::RSA_PSS_2048_8192_SHA384, n, e),
+            (Self::Rsa { n, e }, "PS512") => rsa(&signature::RSA_PSS_2048_8192_SHA512, n, e),
+            _ => false,
+        }
+    }
+}
+
+/// ring does not support P-521.
+fn verify_es512(point: &[u8], message: &[u8], signed: &[u8]) -> bool {
     use p521::ecdsa::{Signature, VerifyingKey};
     let verify = || VerifyingKey::from_sec1_bytes(point)?.verify(message, &Signature::from_slice(signed)?);
     verify().is_ok()

@@ -50,7 +50,7 @@ impl TokenWebhook {
             return Ok(None);
         }
         // Tokens themselves are not kept.
-        let question = format!("{:x} {}", Sha256::digest(token), wanted.join(" "));
+        let question = format!("{} {}", base16ct::lower::encode_string(&Sha256::digest(token)), wanted.join(" "));
         let kept = self.answers.lock().unwrap_or_else(PoisonError::into_inner).get(&question, self.env.now());
         if let Some(kept) = kept {
             return Ok(kept);

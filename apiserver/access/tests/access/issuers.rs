@@ -166,7 +166,8 @@ async fn signatures_are_checked_with_published_keys_alone() {
     let none = token(&json!({"alg": "none"}), &claims(&json!({})));
     let shared = token(&json!({"alg": "HS256"}), &claims(&json!({})));
     let other_key = token(&json!({"alg": "ES256", "kid": "unknown"}), &claims(&json!({})));
-    for wrong in [format!("{body}."), format!("{body}.AAAA"), none, shared, other_key] {
+    let misnamed = ["ES384", "ES512", "RS256", "PS256"].map(|alg| token(&json!({"alg": alg}), &claims(&json!({}))));
+    for wrong in [format!("{body}."), format!("{body}.AAAA"), none, shared, other_key].into_iter().chain(misnamed) {
         assert!(issuers.authenticate(&wrong, NOW).await.unwrap().is_err(), "{wrong}");
     }
     for foreign in ["", "a.b.c", "abc", body] {
@@ -242,10 +243,11 @@ fn anonymous_requests_come_in_at_some_paths_alone() {
 #[tokio::test]
 async fn an_issuer_may_sign_with_rsa_and_on_each_curve() {
     let issuers = Issuers::new(Arc::new(Shop::default()), parse(&issuer(SIMPLE)).unwrap());
-    for one in recorded() {
-        let token = one["token"].as_str().unwrap();
+    let recorded = recorded();
+    let tokens = recorded.iter().map(|one| one["token"].as_str().unwrap());
+    for token in tokens.chain(include_str!("../token-keys/rsa-tokens.txt").lines()) {
         let user = issuers.authenticate(token, NOW).await.unwrap();
         assert_eq!(user.unwrap().name, "login:system:serviceaccount:n:robot");
-        assert!(issuers.authenticate(&forged(token), NOW).await.unwrap().is_err(), "{}", one["jwk"]);
+        assert!(issuers.authenticate(&forged(token), NOW).await.unwrap().is_err(), "{token}");
     }
 }

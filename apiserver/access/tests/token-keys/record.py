@@ -1,4 +1,7 @@
-"""Writes keys.json and rsa.key with PyJWT and cryptography: a key of each kind, its JSON Web Key, and a token."""
+"""Writes keys.json and rsa.key with PyJWT and cryptography: a key of each kind, its JSON Web Key, and a token.
+
+rsa-tokens.txt gets a token of each other algorithm for RSA.
+"""
 
 import base64
 import hashlib
@@ -45,3 +48,6 @@ with open("keys.json", "w") as file:
 with open("rsa.key", "wb") as file:
     # PKCS #1, as kubeadm writes sa.key.
     file.write(KEYS["RS256"].private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption()))
+with open("rsa-tokens.txt", "w") as file:
+    for algorithm in ("RS384", "RS512", "PS256", "PS384", "PS512"):
+        print(record(algorithm, KEYS["RS256"])["token"], file=file)

@@ -23,7 +23,7 @@ impl Random for Zeros {
     }
 
     fn next_u64(&self) -> u64 {
-        self.0.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).map_or(Env::os().random().next_u64(), |_| 0)
+        self.0.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).map_or(Env::os().random().next_u64(), |_| 0)
     }
 }
 

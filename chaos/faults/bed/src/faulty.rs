@@ -16,9 +16,10 @@ use std::{
 };
 
 use fuser::{
-    BackgroundSession, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BackgroundSession, Config, Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags,
+    Generation, INodeNo, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr,
+    WriteFlags,
 };
 
 use crate::{constants::POLL, Failure, Outcome};
@@ -227,18 +228,9 @@ impl Filesystem for Passing {
         &self,
         _: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<std::time::SystemTime>,
+        SetAttr { mode, size, .. }: SetAttr,
         handle: Option<FileHandle>,
-        _crtime: Option<std::time::SystemTime>,
-        _chgtime: Option<std::time::SystemTime>,
-        _bkuptime: Option<std::time::SystemTime>,
-        _flags: Option<fuser::BsdFileFlags>,
+        _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
         let change = || {
@@ -249,14 +241,24 @@ impl Filesystem for Passing {
                 }
             }
             if let Some(mode) = mode {
-                fs::set_permissions(self.path(ino)?, fs::Permissions::from_mode(mode))?;
+                fs::set_permissions(self.path(ino)?, fs::Permissions::from_mode(mode.bits().into()))?;
             }
             self.attributes_of(ino, handle)
         };
         answer!(reply, change(), |attr| reply.attr(&TTL, &attr));
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _mode: u32, _umask: u32, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        _mode: Mode,
+        _umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         let made = || {
             let path = self.child(parent, name)?;
             fs::create_dir(&path)?;
@@ -281,6 +283,7 @@ impl Filesystem for Passing {
         to_parent: INodeNo,
         to_name: &OsStr,
         _flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let renamed = || {
@@ -297,7 +300,7 @@ impl Filesystem for Passing {
         answer!(reply, renamed(), |()| reply.ok());
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, _kill_suid_gid: bool, reply: ReplyOpen) {
         let access = flags.0 & libc::O_ACCMODE;
         let opened = || {
             let mut options = File::options();
@@ -312,16 +315,25 @@ impl Filesystem for Passing {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _umask: u32,
-        flags: i32,
+        mode: Mode,
+        _umask: Mode,
+        flags: OpenFlags,
+        _kill_suid_gid: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let created = || {
             let path = self.child(parent, name)?;
-            let kept_flags = flags & (libc::O_TRUNC | libc::O_EXCL);
+            let kept_flags = flags.0 & (libc::O_TRUNC | libc::O_EXCL);
             let mut options = File::options();
-            options.read(true).write(true).create(true).truncate(false).mode(mode).custom_flags(kept_flags);
+            options
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .mode(mode.bits().into())
+                .custom_flags(kept_flags);
             let file = options.open(&path)?;
             let attr = self.known(path)?;
             Ok((attr, self.kept().open(file)))
@@ -433,12 +445,12 @@ impl Filesystem for Passing {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let allocated = || {
             let signed = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-            let mode = nix::fcntl::FallocateFlags::from_bits_truncate(mode);
+            let mode = nix::fcntl::FallocateFlags::from_bits_truncate(mode.bits());
             Ok(nix::fcntl::fallocate(&*self.file(handle)?, mode, signed(offset), signed(length))?)
         };
         answer!(reply, allocated(), |()| reply.ok());

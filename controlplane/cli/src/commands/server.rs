@@ -279,7 +279,7 @@ pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Fa
             configurator?.run().await;
             Some(())
         } => Ok(()),
-        Some(never) = async { Some(virtual_ip.as_mut()?.keep(&master).await) } => match never {},
+        Some(()) = async { match virtual_ip.as_mut()?.keep(&master).await {} } => Ok(()),
     };
     drop(monitor);
     stop_within(master.shutdown()).await;

@@ -1,11 +1,11 @@
 //! Pure: decrypts the values that kube-apiserver has encrypted, which begin with `k8s:enc:PROVIDER:v1:KEY:`.
 
 use aes::{
-    cipher::{block_padding::Pkcs7, BlockDecryptMut, KeyInit, KeyIvInit},
+    cipher::{block_padding::Pkcs7, BlockModeDecrypt, KeyInit, KeyIvInit},
     Aes128, Aes192, Aes256,
 };
 use aes_gcm::{
-    aead::{consts::U12, generic_array::typenum::Unsigned, Aead, Payload},
+    aead::{array::typenum::Unsigned, consts::U12, Aead, Payload},
     AesGcm,
 };
 use base64::{engine::general_purpose::STANDARD, Engine};
@@ -77,20 +77,27 @@ impl Key {
             ("aesgcm", 16) => aead::<AesGcm<Aes128, U12>>(secret, sealed, etcd_key),
             ("aesgcm", 24) => aead::<AesGcm<Aes192, U12>>(secret, sealed, etcd_key),
             ("aesgcm", 32) => aead::<AesGcm<Aes256, U12>>(secret, sealed, etcd_key),
-            ("secretbox", 32) => aead::<XSalsa20Poly1305>(secret, sealed, b""),
+            ("secretbox", 32) => secretbox(secret, sealed),
             _ => None,
         }
     }
 }
 
-fn cbc<C: KeyIvInit + BlockDecryptMut>(secret: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+fn cbc<C: KeyIvInit + BlockModeDecrypt>(secret: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
     let (iv, text) = sealed.split_at_checked(CBC_IV_BYTES)?;
-    C::new_from_slices(secret, iv).ok()?.decrypt_padded_vec_mut::<Pkcs7>(text).ok()
+    C::new_from_slices(secret, iv).ok()?.decrypt_padded_vec::<Pkcs7>(text).ok()
 }
 
 fn aead<C: KeyInit + Aead>(secret: &[u8], sealed: &[u8], aad: &[u8]) -> Option<Vec<u8>> {
     let (nonce, msg) = sealed.split_at_checked(C::NonceSize::USIZE)?;
-    C::new_from_slice(secret).ok()?.decrypt(nonce.into(), Payload { msg, aad }).ok()
+    C::new_from_slice(secret).ok()?.decrypt(nonce.try_into().ok()?, Payload { msg, aad }).ok()
+}
+
+/// Its crate implements an older version of the traits than `aes_gcm` does.
+fn secretbox(secret: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+    use crypto_secretbox::aead::{Aead, KeyInit};
+    let (nonce, text) = sealed.split_at_checked(XSalsa20Poly1305::NONCE_SIZE)?;
+    XSalsa20Poly1305::new_from_slice(secret).ok()?.decrypt(nonce.into(), text).ok()
 }
 
 #[cfg(test)]

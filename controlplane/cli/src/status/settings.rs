@@ -43,7 +43,7 @@ fn document(file: &Path) -> Value {
 
 fn digest(mut value: Value) -> String {
     value.sort_all_objects();
-    format!("digest {:.16x}", Sha256::digest(value.to_string()))
+    format!("digest {}", base16ct::lower::encode_string(&Sha256::digest(value.to_string())[..8]))
 }
 
 #[cfg(test)]

@@ -79,7 +79,7 @@ fn digest(files: &Files) -> String {
         Value::sort_all_objects(&mut object);
         hash.update(object.to_string());
     }
-    format!("digest {:.16x}", hash.finalize())
+    format!("digest {}", base16ct::lower::encode_string(&hash.finalize()[..8]))
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ impl Item {
 /// Stands for a text in the name of a set or chain: 128 bits of its SHA-256. Owners of all namespaces share these names, so
 /// nobody may be able to find a second text for one.
 pub fn name_hash(text: &str) -> String {
-    let mut digits = format!("{:x}", Sha256::digest(text));
+    let mut digits = base16ct::lower::encode_string(&Sha256::digest(text));
     digits.truncate(32);
     digits
 }

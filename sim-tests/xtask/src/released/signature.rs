@@ -4,12 +4,18 @@ use std::collections::BTreeSet;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::ToTokens;
-use syn::{Fields, FnArg, Signature, Type};
+use syn::{parse_quote, Fields, FnArg, ReceiverKind, Signature, Type};
 
 /// Such as `async(&self,&str)->Option<Pod>`.
 pub fn of_function(function: &Signature) -> String {
     let parameter = |input: &FnArg| match input {
-        FnArg::Receiver(receiver) => of_type(&receiver.ty).replace("Self", "self"),
+        FnArg::Receiver(receiver) => match &receiver.kind {
+            ReceiverKind::Reference(_, _, Some(_)) => of_type(&parse_quote!(&mut Self)),
+            ReceiverKind::Reference(..) => of_type(&parse_quote!(&Self)),
+            ReceiverKind::Typed(_, typed) => of_type(typed),
+            _ => "Self".to_owned(),
+        }
+        .replace("Self", "self"),
         FnArg::Typed(typed) => of_type(&typed.ty),
     };
     let parameters: Vec<String> = function.inputs.iter().map(parameter).collect();

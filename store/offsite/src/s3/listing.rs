@@ -1,6 +1,5 @@
 //! Parses one page of a bucket listing.
 
-use jiff::Timestamp;
 use percent_encoding::percent_decode_str;
 use rusty_s3::actions::ListObjectsV2;
 
@@ -29,12 +28,11 @@ pub(super) fn parse(xml: &str) -> Result<Page, String> {
     // The request asks for URL-encoded keys, but `rusty-s3` decodes them only if the response confirms the encoding.
     let is_decoded = page.encoding_type.as_deref() == Some("url");
     let objects = page.contents.into_iter().map(|object| {
-        let modified = object.last_modified.and_then(|time| time.parse::<Timestamp>().ok());
         Some(Object {
             key: if is_decoded { object.key } else { percent_decode_str(&object.key).decode_utf8_lossy().into_owned() },
             bytes: object.size?,
             // An object of unknown age never expires.
-            modified_unix_ms: modified.map_or(u64::MAX, |time| time.as_millisecond().cast_unsigned()),
+            modified_unix_ms: object.last_modified.map_or(u64::MAX, |time| time.as_millisecond().cast_unsigned()),
         })
     });
     let objects = objects.collect::<Option<_>>().ok_or("an object has no size")?;

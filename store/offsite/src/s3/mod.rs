@@ -14,7 +14,7 @@ pub use connection::Authorities;
 use connection::Connection;
 pub use credentials::CredentialSource;
 use http::{Method, StatusCode};
-use jiff::Timestamp;
+use jiff_1::Timestamp;
 use keelstone_env::Env;
 use md5::{Digest, Md5};
 use rusty_s3::{Credentials, S3Action, UrlStyle};

@@ -172,8 +172,17 @@ impl Core {
     /// Moves to `term` with a vote for `candidate`, whatever lease this member's leader has. The candidate cannot count
     /// it: only the answer to its own request is a vote.
     pub(crate) async fn record_vote(&self, term: u64, candidate: u64) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        let mut request = VoteRequest::new(Vote::new(term, candidate), self.last_log_id()?);
-        request.leadership_transfer = true;
+        self.vote_despite_lease(VoteRequest::new(Vote::new(term, candidate), self.last_log_id()?)).await
+    }
+
+    /// openraft's lease never expires, and only a transfer in the name of the voter's own leader overrides it. If this member
+    /// starts to follow another leader between the two calls, that leader's lease rejects the request.
+    pub(crate) async fn vote_despite_lease(
+        &self,
+        mut request: VoteRequest<TypeConfig>,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError> {
+        let own = self.raft.with_raft_state(|state: &RaftState| *state.vote_ref());
+        request.leadership_transfer_from = Some(own.await.map_err(|_| RaftError::Stopped)?);
         self.raft.vote(request).await.map_err(|_| RaftError::Stopped)
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use openraft::{
-    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse},
+    raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse},
     EntryPayload,
 };
 use prost::Message;
@@ -47,7 +47,7 @@ pub(crate) fn entry_in(entry: peer::Entry) -> Result<Entry, Invalid> {
     Ok(Entry { log_id: types::log_id(entry.term, entry.index), payload })
 }
 
-type Payload = EntryPayload<Proposal, u64, MemberInfo>;
+type Payload = EntryPayload<Proposal, Membership>;
 
 pub(crate) fn payload_out(payload: Payload) -> (peer::EntryKind, Bytes) {
     match payload {
@@ -159,25 +159,26 @@ pub(crate) fn append_in(request: peer::AppendRequest) -> Result<AppendEntriesReq
     })
 }
 
-pub(crate) fn append_result_out(result: &StreamAppendResult<TypeConfig>) -> peer::AppendResponse {
+pub(crate) fn append_result_out(result: &AppendResult<TypeConfig>) -> peer::AppendResponse {
     use peer::append_response::Outcome;
     let (outcome, log_id, vote) = match result {
         Ok(log_id) => (Outcome::Success, log_id.as_ref().map(log_id_out), None),
-        Err(StreamAppendError::Conflict(log_id)) => (Outcome::Conflict, Some(log_id_out(log_id)), None),
-        Err(StreamAppendError::HigherVote(vote)) => (Outcome::HigherVote, None, Some(vote_out(vote))),
+        Err(AppendError::Conflict { log_id, .. }) => (Outcome::Conflict, Some(log_id_out(log_id)), None),
+        Err(AppendError::HigherVote(vote)) => (Outcome::HigherVote, None, Some(vote_out(vote))),
     };
     peer::AppendResponse { outcome: outcome.into(), log_id, vote, ..Default::default() }
 }
 
-pub(crate) fn append_result_in(response: peer::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, Invalid> {
+pub(crate) fn append_result_in(response: peer::AppendResponse) -> Result<AppendResult<TypeConfig>, Invalid> {
     use peer::append_response::Outcome;
     let log_id = response.log_id.map(log_id_in);
     match response.outcome() {
         Outcome::Success | Outcome::Partial => Ok(Ok(log_id)),
-        Outcome::Conflict => {
-            Ok(Err(StreamAppendError::Conflict(log_id.ok_or(Invalid("the conflicting log id is missing"))?)))
-        }
-        Outcome::HigherVote => Ok(Err(StreamAppendError::HigherVote(vote_in(response.vote)?))),
+        Outcome::Conflict => Ok(Err(AppendError::Conflict {
+            log_id: log_id.ok_or(Invalid("the conflicting log id is missing"))?,
+            hint: None,
+        })),
+        Outcome::HigherVote => Ok(Err(AppendError::HigherVote(vote_in(response.vote)?))),
         Outcome::Invalid => Err(Invalid("the outcome is missing")),
     }
 }
@@ -186,14 +187,13 @@ pub(crate) fn vote_request_out(request: &VoteRequest<TypeConfig>) -> peer::VoteR
     peer::VoteRequest {
         vote: Some(vote_out(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id_out),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// Omits `leadership_transfer`, because the message does not name the leader that openraft expects there.
 pub(crate) fn vote_request_in(request: peer::VoteRequest) -> Result<VoteRequest<TypeConfig>, Invalid> {
-    let mut vote = VoteRequest::new(vote_in(request.vote)?, request.last_log_id.map(log_id_in));
-    vote.leadership_transfer = request.leadership_transfer;
-    Ok(vote)
+    Ok(VoteRequest::new(vote_in(request.vote)?, request.last_log_id.map(log_id_in)))
 }
 
 pub(crate) fn vote_response_out(response: &VoteResponse<TypeConfig>) -> peer::VoteResponse {

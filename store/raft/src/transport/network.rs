@@ -13,8 +13,8 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, RaftNetworkFactory, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     OptionalSend,
 };
@@ -142,19 +142,15 @@ pub(crate) async fn within<T>(
     }
 }
 
-pub(crate) type Appended = Result<StreamAppendResult<TypeConfig>, Error>;
+pub(crate) type Appended = Result<AppendResult<TypeConfig>, Error>;
 
 impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = SnapshotHandle;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Error> {
+    async fn append_entries(&mut self, request: AppendEntriesRequest<TypeConfig>, _option: RPCOption) -> Appended {
         let call = |mut client: Client, message| async move { client.append(message).await };
         let answer = self.call(self.peers.pacer.timing().request_max, convert::append_out(request), call).await?;
-        convert::append_result_in(answer).map(Into::into).map_err(unreachable)
+        convert::append_result_in(answer).map_err(unreachable)
     }
 
     fn stream_append<'s, S>(
@@ -287,7 +283,7 @@ async fn append_or_forge(
     mut client: Client,
     request: AppendEntriesRequest<TypeConfig>,
     limit: Duration,
-) -> Result<StreamAppendResult<TypeConfig>, Error> {
+) -> Result<AppendResult<TypeConfig>, Error> {
     let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
     match within(limit, client.append(convert::append_out(request))).await {
         Ok(answer) => convert::append_result_in(answer).map_err(unreachable),

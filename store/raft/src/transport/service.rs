@@ -157,10 +157,8 @@ impl PeerHandler {
             core.peers.pacer.note_told(delays.into());
         }
         leave_reused_term(core, &request.vote).await;
-        let (previous, last) =
-            (request.prev_log_id, request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
         let response = core.raft.append_entries(request).await.map_err(unavailable)?;
-        let mut response = convert::append_result_out(&response.into_stream_result(previous, last));
+        let mut response = convert::append_result_out(&response);
         if told.is_some() {
             core.note_sync();
             response.delays = Some(core.peers.pacer.to_answer().into());
@@ -266,13 +264,16 @@ async fn next_part(parts: &mut Streaming<peer::SnapshotRequest>) -> Result<Optio
 #[tonic::async_trait]
 impl Peer for PeerHandler {
     async fn vote(&self, request: Request<peer::VoteRequest>) -> Result<Response<peer::VoteResponse>, Status> {
-        let mut request = self.candidate(request)?;
-        // openraft's lease never expires, and only a transfer passes it.
-        request.leadership_transfer |= !self.node.core().has_leader();
+        let (core, is_transfer) = (self.node.core(), request.get_ref().leadership_transfer);
+        let request = self.candidate(request)?;
         let (vote, log) = (model::Vote::of(&request.vote), model::Entry::of(request.last_log_id));
-        let response = self.node.core().raft.vote(request).await.map_err(unavailable)?;
+        let response = if is_transfer || !core.has_leader() {
+            core.vote_despite_lease(request).await.map_err(unavailable)?
+        } else {
+            core.raft.vote(request).await.map_err(unavailable)?
+        };
         if response.vote_granted {
-            self.node.core().trace.did(|| Event::Granted { vote, log });
+            core.trace.did(|| Event::Granted { vote, log });
         }
         Ok(Response::new(convert::vote_response_out(&response)))
     }

@@ -24,6 +24,7 @@ pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
         static IN_CERTIFICATES: Algorithms = &[&P521_SHA256, &P521_SHA384, &P521_SHA512];
         static IN_HANDSHAKES: Algorithms = &[&P521_SHA512];
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the only provider")]
         let mut provider = crypto::ring::default_provider();
         let WebPkiSupportedAlgorithms { all, mapping } = provider.signature_verification_algorithms;
         provider.signature_verification_algorithms = WebPkiSupportedAlgorithms {
