@@ -22,14 +22,13 @@ pub fn read(
 ) -> Result<(), String> {
     match value {
         Value::Object(map) => {
-            if is_object || schema.embedded {
-                if let Some(metadata) = map.get_mut("metadata") {
-                    let prefix = at.path(true);
-                    let found = read_metadata(metadata)?;
-                    let full =
-                        |path: &str| if prefix.is_empty() { path.to_owned() } else { format!("{prefix}.{path}") };
-                    unknown.extend(found.iter().map(|path| full(path)));
-                }
+            if (is_object || schema.embedded)
+                && let Some(metadata) = map.get_mut("metadata")
+            {
+                let prefix = at.path(true);
+                let found = read_metadata(metadata)?;
+                let full = |path: &str| if prefix.is_empty() { path.to_owned() } else { format!("{prefix}.{path}") };
+                unknown.extend(found.iter().map(|path| full(path)));
             }
             for (name, below) in map {
                 if let Some(schema) = schema.field(name).filter(|_| !(is_object && name == "metadata")) {

@@ -22,10 +22,10 @@ fn add(facts: &mut Facts, schema: &Schema, name: &str, gvk: Option<&GroupVersion
     let mut fields: BTreeMap<_, _> =
         schema.properties.iter().map(|(name, inner)| (name.clone(), field(name, inner))).collect();
     let entries = if let Additional::Of(entry) = &schema.additional { Some(field("*", entry)) } else { None };
-    if gvk.is_some() || schema.embedded {
-        if let Some(id) = Facts::global().by_name("meta.v1.ObjectMeta") {
-            fields.insert("metadata".into(), field_facts(Shape::Struct(id), &Schema::default()));
-        }
+    if (gvk.is_some() || schema.embedded)
+        && let Some(id) = Facts::global().by_name("meta.v1.ObjectMeta")
+    {
+        fields.insert("metadata".into(), field_facts(Shape::Struct(id), &Schema::default()));
     }
     let ty = TypeFacts {
         name: name.to_owned(),

@@ -111,10 +111,10 @@ fn check_text(schema: &Schema, text: &str, at: &Step, causes: &mut Causes) {
         causes.too_long(&path(), usize::try_from(max).unwrap_or(usize::MAX));
     } else if let Some(min) = checks.length.min.filter(|min| chars() < *min) {
         invalid(at, text, &format!("should be at least {min} chars long"), causes);
-    } else if let Some((pattern, compiled)) = &checks.pattern {
-        if !compiled.as_ref().is_some_and(|compiled| compiled.is_match(text)) {
-            invalid(at, text, &format!("should match '{pattern}'"), causes);
-        }
+    } else if let Some((pattern, compiled)) = &checks.pattern
+        && !compiled.as_ref().is_some_and(|compiled| compiled.is_match(text))
+    {
+        invalid(at, text, &format!("should match '{pattern}'"), causes);
     }
     if formats::is_known(&schema.kind, &checks.format) && !formats::has(&checks.format, text) {
         let detail = format!("{} in body must be of type {}: {text:?}", path(), checks.format);

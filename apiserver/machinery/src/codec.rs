@@ -133,10 +133,10 @@ fn bounded(body: &[u8]) -> ApiResult<&[u8]> {
 pub fn decode_yaml(body: &[u8]) -> ApiResult<Decoded> {
     let body = bounded(body)?;
     // JSON is the common case, and faster to read as such. Only the YAML reader knows the lines of duplicates.
-    if body.trim_ascii_start().starts_with(b"{") {
-        if let Some(decoded) = json::decode_as_yaml(body).ok().filter(|decoded| decoded.duplicates.is_empty()) {
-            return Ok(decoded);
-        }
+    if body.trim_ascii_start().starts_with(b"{")
+        && let Some(decoded) = json::decode_as_yaml(body).ok().filter(|decoded| decoded.duplicates.is_empty())
+    {
+        return Ok(decoded);
     }
     yaml::decode(body)
 }

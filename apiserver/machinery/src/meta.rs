@@ -141,7 +141,7 @@ pub fn set_deletion_grace_period_s(object: &mut Value, value: Option<i64>) {
     set(object, "deletionGracePeriodSeconds", value.map_or(Value::Null, Value::from));
 }
 
-fn texts<'a>(object: &'a Value, key: &str) -> impl Iterator<Item = (&'a str, &'a str)> {
+fn texts<'a>(object: &'a Value, key: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
     let map = field(object, key).and_then(Value::as_object);
     map.into_iter().flatten().filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
 }

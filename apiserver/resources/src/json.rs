@@ -39,7 +39,7 @@ pub fn by_name(list: &[Value]) -> BTreeMap<&str, &Value> {
 }
 
 /// The entries of the map at `path`, in key order; none if absent.
-pub fn entries<'a>(object: &'a Value, path: &str) -> impl Iterator<Item = (&'a String, &'a Value)> {
+pub fn entries<'a>(object: &'a Value, path: &str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
     at(object, path).as_object().into_iter().flatten()
 }
 
@@ -84,7 +84,7 @@ pub fn get_mut<'a>(parent: &'a mut Value, key: &str) -> Option<&'a mut Value> {
 }
 
 /// The existing list in `parent[key]`, for changing; empty if absent.
-pub fn items_mut<'a>(parent: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> {
+pub fn items_mut<'a>(parent: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     get_mut(parent, key).and_then(Value::as_array_mut).into_iter().flatten()
 }
 

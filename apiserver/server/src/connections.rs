@@ -167,7 +167,7 @@ impl Connections {
         room: OwnedSemaphorePermit,
         peer: &str,
         now: Instant,
-    ) -> (Connection, impl Future<Output = ()>) {
+    ) -> (Connection, impl Future<Output = ()> + use<>) {
         let (sender, stays) = oneshot::channel();
         let mut inner = self.lock();
         inner.arrived += 1;
@@ -310,7 +310,7 @@ mod tests {
         assert!(!has_own_places(&User::new("ann", &["dev"])));
     }
 
-    async fn arrive(connections: &Connections) -> (Connection, impl Future<Output = ()>) {
+    async fn arrive(connections: &Connections) -> (Connection, impl Future<Output = ()> + use<>) {
         connections.arrive(connections.room().await, "10.0.0.1:5", Instant::now())
     }
 

@@ -86,10 +86,10 @@ impl Discovery {
     pub fn answer(&self, path: &str, accept: &str, if_none_match: &str, pretty: bool) -> Option<Response<Body>> {
         let path = path.strip_suffix('/').unwrap_or(path);
         let plain = self.plain.get(path)?;
-        if let Some(version) = wanted_version(accept) {
-            if let Some(aggregated) = self.aggregated.get(&(path.to_owned(), version)) {
-                return Some(aggregated.answer(version, if_none_match));
-            }
+        if let Some(version) = wanted_version(accept)
+            && let Some(aggregated) = self.aggregated.get(&(path.to_owned(), version))
+        {
+            return Some(aggregated.answer(version, if_none_match));
         }
         let mut response = match negotiate::negotiate(accept, false) {
             Ok(wanted) => {

@@ -298,7 +298,7 @@ impl RunningApiServer {
     }
 
     /// Returns a function that switches bootstrap tokens on and off, unless the configuration has them on.
-    pub fn bootstrap_token_switch(&self) -> impl Fn(bool) + Send + Sync + 'static {
+    pub fn bootstrap_token_switch(&self) -> impl Fn(bool) + Send + Sync + 'static + use<> {
         let state = self.state.clone();
         move |is_on| state.authenticator.accept_bootstrap_tokens(is_on || state.config.bootstrap_tokens)
     }
@@ -341,7 +341,7 @@ impl RunningApiServer {
 
     /// Returns a function that lists the failing checks of `/readyz`, each as `check: reason`. It leaves no trace in the audit
     /// log or the metrics.
-    pub fn readiness(&self) -> impl Fn() -> BoxFuture<'static, Vec<String>> + Send + Sync + 'static {
+    pub fn readiness(&self) -> impl Fn() -> BoxFuture<'static, Vec<String>> + Send + Sync + 'static + use<> {
         let state = self.state.clone();
         move || {
             let state = state.clone();
@@ -356,7 +356,7 @@ impl RunningApiServer {
 
     /// Resolves to the uid of the namespace `kube-system`, which names the cluster, once this server's caches are filled; to
     /// `None` if the namespace cannot be read. What a client lists after that, it can watch from these caches.
-    pub fn cluster_uid(&self) -> impl std::future::Future<Output = Option<String>> + Send + 'static {
+    pub fn cluster_uid(&self) -> impl std::future::Future<Output = Option<String>> + Send + 'static + use<> {
         let state = self.state.clone();
         async move {
             let is_known = || crate::cluster_uid::get(&state).is_some() || crate::cluster_uid::is_unreadable(&state);

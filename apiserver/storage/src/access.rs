@@ -329,10 +329,8 @@ impl StoreAccess {
     /// A lease that lives at least `ttl_s` from now, shared with other keys of the same minute.
     async fn lease(&self, deadline: Deadline, ttl_s: i64, new: bool) -> Result<i64, StoreError> {
         let now = self.env.now();
-        if !new {
-            if let Some(id) = self.leases.lock().unwrap_or_else(PoisonError::into_inner).take(ttl_s, now) {
-                return Ok(id);
-            }
+        if !new && let Some(id) = self.leases.lock().unwrap_or_else(PoisonError::into_inner).take(ttl_s, now) {
+            return Ok(id);
         }
         let request = pb::LeaseGrantRequest { ttl: LeasePool::granted_ttl_s(ttl_s), id: 0 };
         // A grant whose answer got lost leaves an empty lease, which expires by itself.

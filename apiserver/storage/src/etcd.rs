@@ -92,10 +92,10 @@ impl EtcdStorage {
     ) -> ApiResult<StoredObject> {
         let deadline = self.access.deadline();
         let (object, revision) = self.read(deadline, key, freshness == Freshness::Any, known).await?;
-        if let Freshness::NotOlderThan(wanted) = freshness {
-            if revision < wanted {
-                return Err(too_large_resource_version(wanted, revision));
-            }
+        if let Freshness::NotOlderThan(wanted) = freshness
+            && revision < wanted
+        {
+            return Err(too_large_resource_version(wanted, revision));
         }
         object.ok_or_else(|| self.not_found(key))
     }

@@ -118,7 +118,7 @@ impl Storage for PastStorage {
     async fn watch(&self, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {
         let storage = self.clone();
         let (start, end) = self.keys(prefix, &options.predicate, "")?;
-        let mut next = Some(start).filter(|_| !matches!(options.start, WatchStart::After(_) | WatchStart::Now));
+        let mut next = (!matches!(options.start, WatchStart::After(_) | WatchStart::Now)).then_some(start);
         Ok(Box::pin(async_stream::stream! {
             while let Some(start) = next {
                 let objects;

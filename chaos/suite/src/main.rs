@@ -35,6 +35,10 @@ mod writer;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    keelstone_programs::bundle::extend_path();
+    // SAFETY: no other thread has started yet.
+    #[allow(unsafe_code)]
+    unsafe {
+        keelstone_programs::bundle::extend_path();
+    }
     commands::main()
 }

@@ -49,7 +49,11 @@ fn main() {
 /// Runs the command, and returns its exit code.
 fn dispatch() -> u8 {
     keelstone_env::private::begin();
-    keelstone_programs::bundle::extend_path();
+    // SAFETY: no other thread has started yet.
+    #[allow(unsafe_code)]
+    unsafe {
+        keelstone_programs::bundle::extend_path();
+    }
     let mut arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let program = arguments.next().unwrap_or_default();
     // Links of these names stand in for other programs in unit files, scripts and test beds.
@@ -73,10 +77,10 @@ fn dispatch() -> u8 {
             return 2;
         }
     };
-    if let Command::Store(store) = &command {
-        if !store.names_a_tool() {
-            return etcd::run(&store.arguments);
-        }
+    if let Command::Store(store) = &command
+        && !store.names_a_tool()
+    {
+        return etcd::run(&store.arguments);
     }
     if let Command::ContainerShim { dir } = &command {
         // Before any thread is started: the shim makes namespaces.

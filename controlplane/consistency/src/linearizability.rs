@@ -94,10 +94,11 @@ struct State {
 fn step(state: &State, operation: &Operation) -> Option<State> {
     let same = |mod_revision: i64| state.mod_revision.is_none_or(|known| known == mod_revision);
     // Writes that overlap are in the order of their revisions, not in whichever explains the answers.
-    if let Outcome::Written { revision } = operation.outcome {
-        if revision > 0 && state.mod_revision.is_some_and(|known| revision < known) {
-            return None;
-        }
+    if let Outcome::Written { revision } = operation.outcome
+        && revision > 0
+        && state.mod_revision.is_some_and(|known| revision < known)
+    {
+        return None;
     }
     match (&operation.call, &operation.outcome) {
         (Call::Read { .. }, Outcome::Read { value, mod_revision, .. }) => (state.value == *value

@@ -196,19 +196,19 @@ impl Master {
     }
 
     /// Returns a function that says whether this master leads the scheduler, and the controllers.
-    pub fn leadership(&self) -> impl Fn() -> [bool; 2] + Send + Sync + 'static {
+    pub fn leadership(&self) -> impl Fn() -> [bool; 2] + Send + Sync + 'static + use<> {
         let leading = self.leading.clone();
         move || [SCHEDULER, CONTROLLERS].map(|name| leading.leads(name))
     }
 
     /// Sets the `cluster` of a client beside this master to the master's own. The client waits for that.
-    pub fn pin(&self, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static {
+    pub fn pin(&self, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static + use<> {
         pin(&self.api, cluster)
     }
 }
 
 /// Sets `cluster` to that of this master once `api` knows it, and not to that of whichever master answers first.
-fn pin(api: &RunningApiServer, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static {
+fn pin(api: &RunningApiServer, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static + use<> {
     let uid = api.cluster_uid();
     async move {
         if let Some(uid) = uid.await {

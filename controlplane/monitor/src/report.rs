@@ -97,10 +97,9 @@ impl Reporter {
         report.backup = self.store.backup().map(|progress| Backup::new(progress.unix_ms, now_s, progress.error));
         report.upload = (self.options.upload)();
         report.cluster_id = Some(format!("{:x}", self.cluster_id));
-        report.unix_ms = Some(self.unix_ms()).filter(|_| !LifecycleBug::UncomparedClocks.is_planted());
+        report.unix_ms = (!LifecycleBug::UncomparedClocks.is_planted()).then(|| self.unix_ms());
         report.not_ready = self.readiness.outcome().0;
-        report.write_test =
-            Some(write_test(self.writes.outcome())).filter(|_| !LifecycleBug::UntestedWrites.is_planted());
+        report.write_test = (!LifecycleBug::UntestedWrites.is_planted()).then_some(write_test(self.writes.outcome()));
         if !LifecycleBug::UncomparedSettings.is_planted() {
             report.settings.clone_from(&self.options.settings);
             report.settings.extend(files.settings);

@@ -32,7 +32,7 @@ impl Nominations {
         self.nodes.get(pod)
     }
 
-    fn on(&self, node: &str) -> impl Iterator<Item = &Arc<PodInfo>> {
+    fn on(&self, node: &str) -> impl Iterator<Item = &Arc<PodInfo>> + use<'_> {
         self.pods.get(node).into_iter().flat_map(BTreeMap::values)
     }
 

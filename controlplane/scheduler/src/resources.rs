@@ -244,7 +244,7 @@ impl<'a> Resize<'a> {
         most
     }
 
-    fn containers(&self) -> impl Iterator<Item = &'a ContainerStatus> {
+    fn containers(&self) -> impl Iterator<Item = &'a ContainerStatus> + use<'a> {
         let status: &'a PodStatus = self.status;
         status.container_statuses.iter().chain(&status.init_container_statuses).flatten()
     }

@@ -60,7 +60,7 @@ impl<T: Object> Objects<T> {
         self.0.get(key)
     }
 
-    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Arc<T>> {
+    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Arc<T>> + use<'_, T> {
         // The range covers the keys that begin with "namespace/": '0' follows '/' in the order of keys.
         let (from, to) = (format!("{namespace}/"), format!("{namespace}0"));
         self.0.range(from..to).map(|(_, object)| object)

@@ -38,7 +38,7 @@ enum Writes {
     Fail,
 }
 
-fn mostly<T: Clone + std::fmt::Debug + 'static>(usual: T, others: &[T]) -> impl Strategy<Value = T> {
+fn mostly<T: Clone + std::fmt::Debug + 'static>(usual: T, others: &[T]) -> impl Strategy<Value = T> + use<T> {
     prop_oneof![9 => Just(usual), 1 => select(others.to_vec())]
 }
 

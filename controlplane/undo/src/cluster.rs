@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     /// The API as it was at a revision. `namespace` is one whose history the user may read; empty if the user may read all.
-    pub fn view(&self, revision: i64, namespace: &str) -> impl Transport {
+    pub fn view(&self, revision: i64, namespace: &str) -> impl Transport + use<> {
         View { masters: self.masters.clone(), prefix: format!("{PATH}/{revision}"), namespace: namespace.to_owned() }
     }
 

@@ -118,7 +118,7 @@ pub fn is_finished(object: &Value) -> bool {
 }
 
 /// The managers of a field of the spec.
-fn owners_of<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a str> {
+fn owners_of<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let key = format!("f:{field}");
     let owners =
         meta::managed_fields(object).iter().filter(move |entry| entry["fieldsV1"]["f:spec"].get(&key).is_some());

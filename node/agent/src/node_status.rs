@@ -242,8 +242,8 @@ fn new_node(shared: &Shared) -> Node {
         },
         spec: Some(NodeSpec {
             pod_cidr: Some(config.pod_cidr.clone()).filter(|c| !c.is_empty()),
-            pod_cidrs: Some([&config.pod_cidr].into_iter().chain(&config.settings.pod_cidr_ipv6).cloned().collect())
-                .filter(|_| !config.pod_cidr.is_empty()),
+            pod_cidrs: (!config.pod_cidr.is_empty())
+                .then(|| [&config.pod_cidr].into_iter().chain(&config.settings.pod_cidr_ipv6).cloned().collect()),
             provider_id: options.provider_id.clone(),
             taints: Some(taints).filter(|taints| !taints.is_empty()),
             ..NodeSpec::default()

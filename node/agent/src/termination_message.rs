@@ -66,7 +66,7 @@ pub async fn read(
         let Some(spec) = container(pod, &run.name).filter(|_| shared.runtime.has_files()) else { continue };
         let message = shared.volumes.own_path(pod.uid(), &file(&run.name, run.attempt));
         let log = shared.logs.of_pod(pod).join(materials::log_path(&run.name, run.attempt));
-        let log = Some(log).filter(|_| falls_back(&spec, run));
+        let log = falls_back(&spec, run).then_some(log);
         let text = shared.env.offload(move || read_message(&message, log.as_deref())).await;
         found.insert(run.id.clone(), text);
     }

@@ -55,10 +55,10 @@ pub fn to_pod(headers: &mut HeaderMap, host: &HeaderValue, client: &Client) {
     headers.remove(header::FORWARDED);
     // HTTP/2 may bring cookies in pieces, HTTP/1.1 may not.
     let cookies: Vec<&[u8]> = headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if cookies.len() > 1 {
-        if let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..])) {
-            headers.insert(header::COOKIE, joined);
-        }
+    if cookies.len() > 1
+        && let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..]))
+    {
+        headers.insert(header::COOKIE, joined);
     }
     headers.insert(header::HOST, host.clone());
     headers.insert(FORWARDED_HOST, host.clone());

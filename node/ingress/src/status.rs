@@ -38,11 +38,11 @@ pub async fn keep(client: &Client, cluster: &Cluster, node: &str) {
             () = turn => {
                 let service = service.store().get_in(NAMESPACE, SERVICE);
                 due = None;
-                if let Some(service) = service.filter(|service| service.annotation(ANNOUNCED_BY) == Some(node)) {
-                    if let Err(error) = write(client, cluster, &service).await {
-                        tracing::info!(%error, "the status of an Ingress is not written yet");
-                        due = Some(Instant::now() + PUBLISH_RETRY);
-                    }
+                if let Some(service) = service.filter(|service| service.annotation(ANNOUNCED_BY) == Some(node))
+                    && let Err(error) = write(client, cluster, &service).await
+                {
+                    tracing::info!(%error, "the status of an Ingress is not written yet");
+                    due = Some(Instant::now() + PUBLISH_RETRY);
                 }
             }
         }

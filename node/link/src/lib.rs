@@ -114,10 +114,10 @@ fn carry(from: Arc<AsyncFd<File>>, to: Arc<AsyncFd<File>>, delay: Delay, uplink:
         loop {
             let Ok(mut ready) = from.readable().await else { return };
             // Errors of a device that is down pass.
-            if let Ok(Ok(length)) = ready.try_io(|fd| fd.get_ref().read(&mut frame)) {
-                if let Some(sent) = uplink.admit(Instant::now(), length) {
-                    let _ = sender.try_send((sent + delay.get(), frame[..length].to_vec()));
-                }
+            if let Ok(Ok(length)) = ready.try_io(|fd| fd.get_ref().read(&mut frame))
+                && let Some(sent) = uplink.admit(Instant::now(), length)
+            {
+                let _ = sender.try_send((sent + delay.get(), frame[..length].to_vec()));
             }
         }
     });

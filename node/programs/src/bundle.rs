@@ -27,14 +27,18 @@ fn directory_of(program: &Path) -> Option<PathBuf> {
     [0, owner(bin)?].contains(&owner(&lib)?).then(|| lib.join("keelstone"))
 }
 
-/// Lets this process and its children find the bundled runtime if the machine has none. The process must have one
-/// thread.
-pub fn extend_path() {
+/// Lets this process and its children find the bundled runtime if the machine has none.
+///
+/// # Safety
+/// The process must have one thread.
+#[allow(unsafe_code)]
+pub unsafe fn extend_path() {
     let Some(runtime) = find(RUNTIME) else { return };
     let path = env::var_os("PATH").unwrap_or("/usr/bin:/bin".into());
     let others = env::split_paths(&path).filter(|directory| *directory != runtime);
     if let Ok(path) = env::join_paths(others.chain([runtime.clone()])) {
-        env::set_var("PATH", path);
+        // SAFETY: the caller guarantees that no other thread reads the environment.
+        unsafe { env::set_var("PATH", path) };
     }
 }
 

@@ -32,10 +32,10 @@ pub fn forget_udp(family: Family, is_stale: impl Fn(&SocketAddr, &SocketAddr) ->
     let header = [if family == Family::V4 { 2 } else { 10 }, 0, 0, 0];
     let mut stale = Vec::new();
     kernel.call((GET, DUMP), &header, &[], |_, message| {
-        if let Some(flow) = Flow::read(message) {
-            if is_stale(&flow.to, &flow.endpoint) {
-                stale.push(flow.original);
-            }
+        if let Some(flow) = Flow::read(message)
+            && is_stale(&flow.to, &flow.endpoint)
+        {
+            stale.push(flow.original);
         }
     })?;
     let mut count = 0;

@@ -21,11 +21,12 @@ pub fn check(all: &[Ran]) -> Result<(), Violation> {
     sorted.sort_by_key(|r| (&r.identity, r.start_us, r.end_us));
     let mut longest: Option<&Ran> = None;
     for ran in sorted {
-        if let Some(before) = longest.filter(|b| b.identity == ran.identity) {
-            if before.run != ran.run && ran.start_us <= before.end_us {
-                let story = format!("{before:?} and {ran:?} ran at one time");
-                return Err(Violation::new("at most one of an identity (13)", story));
-            }
+        if let Some(before) = longest.filter(|b| b.identity == ran.identity)
+            && before.run != ran.run
+            && ran.start_us <= before.end_us
+        {
+            let story = format!("{before:?} and {ran:?} ran at one time");
+            return Err(Violation::new("at most one of an identity (13)", story));
         }
         if longest.is_none_or(|b| b.identity != ran.identity || ran.end_us > b.end_us) {
             longest = Some(ran);

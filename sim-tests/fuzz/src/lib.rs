@@ -44,7 +44,7 @@ impl Target {
         parser.is_some_and(|(_, check)| check(bytes).is_some())
     }
 
-    pub fn parser_names(&self) -> impl Iterator<Item = &'static str> {
+    pub fn parser_names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.parsers.iter().map(|(name, _)| *name)
     }
 

@@ -99,12 +99,11 @@ impl Members {
             if let Some(failed) = now.failed {
                 return Err(failed.into());
             }
-            if let Some(leader) = now.leader {
-                if let Err(violation) =
+            if let Some(leader) = now.leader
+                && let Err(violation) =
                     self.state().terms.entry(cluster_id).or_default().observe(name, now.term, leader)
-                {
-                    shared.violated(violation);
-                }
+            {
+                shared.violated(violation);
             }
             let leads = now.leader == Some(now.id);
             if leads && !led {

@@ -55,8 +55,8 @@ async fn back_up(host: &Host, store: &Arc<Mvcc>) -> i64 {
     };
     // Without power it ends in an error.
     let _ = recorder.run(load).await;
-    let said = recorder.progress().borrow().revision;
-    said
+
+    recorder.progress().borrow().revision
 }
 
 /// The store at `revision` as the backup has it.

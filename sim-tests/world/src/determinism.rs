@@ -36,7 +36,7 @@ impl Drop for Determinism {
 ///
 /// # Safety
 /// `buffer` must be valid for `length` bytes, as the C contract says.
-#[no_mangle]
+#[unsafe(no_mangle)]
 #[inline(never)]
 pub unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: u32) -> isize {
     match ENTROPY.try_with(Cell::get).ok().flatten() {
@@ -57,7 +57,7 @@ pub unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: u32) -
 ///
 /// # Safety
 /// `time` must be valid for a write, as the C contract says.
-#[no_mangle]
+#[unsafe(no_mangle)]
 #[inline(never)]
 pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> i32 {
     if !CLOCK.try_with(Cell::get).unwrap_or(false) {

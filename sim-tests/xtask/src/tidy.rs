@@ -121,10 +121,10 @@ fn dependencies(manifest: &str) -> BTreeSet<String> {
     for line in manifest.lines().map(str::trim) {
         if line.starts_with('[') {
             section = line;
-        } else if section == "[dependencies]" || is_of_target(section) {
-            if let Some(rest) = line.strip_prefix("keelstone-") {
-                names.insert(rest.chars().take_while(|c| c.is_alphanumeric() || *c == '-').collect());
-            }
+        } else if (section == "[dependencies]" || is_of_target(section))
+            && let Some(rest) = line.strip_prefix("keelstone-")
+        {
+            names.insert(rest.chars().take_while(|c| c.is_alphanumeric() || *c == '-').collect());
         }
     }
     names

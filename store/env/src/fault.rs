@@ -177,10 +177,10 @@ fn ask<T>(_: impl FnOnce(&dyn FaultPoints) -> T) -> Option<T> {
 /// The task may wait here.
 #[inline]
 pub async fn pause(point: Point) {
-    if let Some(wait) = ask(|points| points.pause(point)) {
-        if !wait.is_zero() {
-            tokio::time::sleep(wait).await;
-        }
+    if let Some(wait) = ask(|points| points.pause(point))
+        && !wait.is_zero()
+    {
+        tokio::time::sleep(wait).await;
     }
 }
 

@@ -145,10 +145,10 @@ fn intervals(ops: &[pb::RequestOp]) -> Result<(Puts, Deletes), ApiError> {
         deletes.merge(deletes_else);
     }
     for op in ops {
-        if let Some(Request::RequestPut(request)) = &op.request {
-            if deletes.contains(&request.key) || !puts.insert(request.key.clone()) {
-                return Err(ApiError::DuplicateKey);
-            }
+        if let Some(Request::RequestPut(request)) = &op.request
+            && (deletes.contains(&request.key) || !puts.insert(request.key.clone()))
+        {
+            return Err(ApiError::DuplicateKey);
         }
     }
     Ok((puts, deletes))

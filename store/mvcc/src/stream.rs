@@ -48,7 +48,7 @@ impl RangeChunks {
         let bounds = RangeBounds::new(&request.key, &request.range_end);
         let count = view.index().count(&bounds, at).map_err(|error| view.refuse(error))?;
         let left = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-        let rest = Some(bounds).filter(|_| !request.count_only);
+        let rest = (!request.count_only).then_some(bounds);
         Ok(Self { view, request, at, rest, found: VecDeque::new(), left, count, ended: false })
     }
 

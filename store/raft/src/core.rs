@@ -125,7 +125,7 @@ impl Core {
     }
 
     /// Puts commands into this member's log if it leads, by themselves; their outcomes come in order.
-    pub(crate) async fn write_here(&self, commands: Vec<Bytes>) -> impl Stream<Item = Outcome> + Send {
+    pub(crate) async fn write_here(&self, commands: Vec<Bytes>) -> impl Stream<Item = Outcome> + Send + use<> {
         let count = commands.len();
         let refused = || futures::stream::iter((0..count).map(|_| Outcome::NotLeader)).boxed();
         // Without a quorum the outcomes would be unknown. A refused command can go to the next leader.
@@ -146,7 +146,7 @@ impl Core {
     }
 
     /// Resolves when the leader changes, or the node is gone.
-    pub(crate) fn leader_moves(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub(crate) fn leader_moves(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
         let mut status = self.status.subscribe();
         let leader = status.borrow().leader;
         async move { drop(status.wait_for(|status| status.leader != leader).await) }

@@ -45,7 +45,7 @@ impl RunningStore {
     }
 
     /// Returns a function that asks this member's backup to write its waiting changes now.
-    pub fn backup_flusher(&self) -> impl Fn() + Send + Sync + 'static {
+    pub fn backup_flusher(&self) -> impl Fn() + Send + Sync + 'static + use<> {
         let requests = Arc::clone(&self.member.backup_flush_requests);
         move || requests.notify_one()
     }

@@ -81,10 +81,10 @@ pub(super) fn account_name(user: &User) -> Option<(&str, &str)> {
 impl User {
     /// Adds the groups that every user has. A user who is named unauthenticated does not become authenticated.
     pub fn with_implied_groups(mut self) -> Self {
-        if self.groups.is_empty() {
-            if let Some((namespace, _)) = account_name(&self) {
-                self.groups = vec![SERVICE_ACCOUNTS.into(), format!("{SERVICE_ACCOUNTS}:{namespace}")];
-            }
+        if self.groups.is_empty()
+            && let Some((namespace, _)) = account_name(&self)
+        {
+            self.groups = vec![SERVICE_ACCOUNTS.into(), format!("{SERVICE_ACCOUNTS}:{namespace}")];
         }
         let unauthenticated = self.name == ANONYMOUS || self.in_group(ALL_UNAUTHENTICATED);
         self.add_group(if unauthenticated { ALL_UNAUTHENTICATED } else { ALL_AUTHENTICATED });

@@ -152,7 +152,7 @@ fn matches(rule: &Value, attributes: &Attributes, combined: &str) -> bool {
         && (names().next().is_none() || names().any(|name| name == attributes.name))
 }
 
-fn texts<'a>(rule: &'a Value, key: &str) -> impl Iterator<Item = &'a str> {
+fn texts<'a>(rule: &'a Value, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     rule.get(key).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
 }
 

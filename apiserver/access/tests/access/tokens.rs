@@ -102,7 +102,7 @@ async fn a_finalizer_does_not_keep_a_token_alive() {
     let node = json!({"metadata": {"name": "w", "uid": "w1"}});
     let all = [("serviceaccounts", account("u1")), ("pods", pod("p1")), ("secrets", pod("s1")), ("nodes", node)];
     for (deleted, kind) in ["", "Pod", "Secret", "Node"].into_iter().enumerate() {
-        let bound = Some(&all[deleted].1).filter(|_| !kind.is_empty());
+        let bound = (!kind.is_empty()).then_some(&all[deleted].1);
         let token = request_token(&json!({"spec": {"boundObjectRef": {"kind": kind}}}), bound).unwrap();
         let mut objects = all.clone();
         meta::set_deletion_timestamp(&mut objects[deleted].1, &meta::rfc3339_from_unix(NOW));

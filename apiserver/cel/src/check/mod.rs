@@ -295,7 +295,7 @@ impl Checker<'_> {
         self.choose(id, &name, member, &types)
     }
 
-    fn overloads_of(&self, name: &str) -> impl Iterator<Item = &'static Overload> + '_ {
+    fn overloads_of(&self, name: &str) -> impl Iterator<Item = &'static Overload> + use<'_> {
         functions().get(name).into_iter().flatten().filter(|overload| self.env.allows(overload))
     }
 

@@ -93,10 +93,9 @@ fn mapped(text: &str) -> Error {
 fn ip(text: &str) -> Result<IpAddr, Error> {
     let shown = quoted(text);
     if let Some((address, _)) = text.split_once('%').filter(|(address, zone)| !zone.is_empty() && address.contains(':'))
+        && address.parse::<IpAddr>().is_ok()
     {
-        if address.parse::<IpAddr>().is_ok() {
-            return Err(Error::new(format!("IP address {shown} with zone value is not allowed")));
-        }
+        return Err(Error::new(format!("IP address {shown} with zone value is not allowed")));
     }
     let Ok(ip) = text.parse::<IpAddr>() else {
         let why = format!("ParseAddr({shown}): unable to parse IP");

@@ -43,10 +43,10 @@ pub(super) fn find(name: &str) -> Option<Function> {
             for part in url(args)?.query.as_deref().unwrap_or_default().split('&') {
                 let (name, value) = part.split_once('=').unwrap_or((part, ""));
                 let read = |text: &str| unescaped(&text.replace('+', " ")).ok().map(Value::from);
-                if let (Some(name), Some(value)) = (read(name), read(value)) {
-                    if let Some(name) = Key::of(&name).filter(|_| !part.is_empty() && !part.contains(';')) {
-                        fields.entry(name).or_default().push(value);
-                    }
+                if let (Some(name), Some(value)) = (read(name), read(value))
+                    && let Some(name) = Key::of(&name).filter(|_| !part.is_empty() && !part.contains(';'))
+                {
+                    fields.entry(name).or_default().push(value);
                 }
             }
             let fields = fields.into_iter().map(|(name, values)| (name, Value::from(values))).collect();

@@ -228,12 +228,11 @@ impl Planner<'_> {
         let overloads = self.checked.overloads.get(&expr.id).map_or(&[][..], Vec::as_slice);
         let mut charge = cost::charge(name, overloads);
         let takes_pattern = regex::FUNCTIONS.contains(&name);
-        if takes_pattern {
-            if let Some(Node::Constant(Value::Text(pattern))) = args.get(1) {
-                if let Some(Ok(pattern)) = self.checked.patterns.get(pattern) {
-                    args[1] = Node::Constant(Value::Pattern(pattern.clone()));
-                }
-            }
+        if takes_pattern
+            && let Some(Node::Constant(Value::Text(pattern))) = args.get(1)
+            && let Some(Ok(pattern)) = self.checked.patterns.get(pattern)
+        {
+            args[1] = Node::Constant(Value::Pattern(pattern.clone()));
         }
         match args.as_slice() {
             [Node::Constant(value)] if CONVERSIONS.contains(&name) => {

@@ -38,7 +38,7 @@ fn each(schema: &Json, at: &Path, visit: &mut dyn FnMut(&Json, &Path)) {
     }
 }
 
-fn rules<'a>(schema: &'a Json, at: &Path) -> impl Iterator<Item = (&'a Json, Path)> {
+fn rules<'a>(schema: &'a Json, at: &Path) -> impl Iterator<Item = (&'a Json, Path)> + use<'a> {
     let at = at.child(RULES);
     schema[RULES].as_array().into_iter().flatten().enumerate().map(move |(index, rule)| (rule, at.index(index)))
 }

@@ -402,10 +402,10 @@ impl LeaderElector {
     async fn try_renew(&mut self, epoch: u64, barrier: u64) -> ClientResult<Option<Lease>> {
         let last = self.observed.lease.as_ref().map_or(0, version);
         // The write is a compare-and-set, so the lease as last seen will do. A read takes seconds on a busy master.
-        if let Some(seen) = self.observed.lease.clone() {
-            if let Ok(Some(renewed)) = self.renew(seen, epoch, barrier).await {
-                return Ok(Some(renewed));
-            }
+        if let Some(seen) = self.observed.lease.clone()
+            && let Ok(Some(renewed)) = self.renew(seen, epoch, barrier).await
+        {
+            return Ok(Some(renewed));
         }
         let Some(lease) = self.api().get_opt(&self.config.name).await? else { return Ok(None) };
         if version(&lease) < last {

@@ -335,10 +335,10 @@ impl hyper::body::Body for PooledBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let frame = Pin::new(&mut self.body).poll_frame(cx);
-        if let Poll::Ready(None) = frame {
-            if let Some((link, master)) = self.link.take() {
-                master.keep(link);
-            }
+        if let Poll::Ready(None) = frame
+            && let Some((link, master)) = self.link.take()
+        {
+            master.keep(link);
         }
         frame
     }

@@ -184,10 +184,10 @@ impl FieldSet {
         let mut out = Map::new();
         for (element, child) in self.children.iter().filter(|(_, child)| !child.is_empty()) {
             let mut value = child.to_value();
-            if let (true, Value::Object(map)) = (child.member, &mut value) {
-                if !map.is_empty() {
-                    map.insert(".".into(), Value::Object(Map::new()));
-                }
+            if let (true, Value::Object(map)) = (child.member, &mut value)
+                && !map.is_empty()
+            {
+                map.insert(".".into(), Value::Object(Map::new()));
             }
             out.insert(element.text(), value);
         }

@@ -273,11 +273,11 @@ fn texts(json: &Value, key: &str) -> Vec<String> {
     items(json, key).filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-fn items<'a>(json: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
+fn items<'a>(json: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
     json.get(key).and_then(Value::as_array).into_iter().flatten()
 }
 
-fn entries<'a>(json: &'a Value, key: &str) -> impl Iterator<Item = (&'a String, &'a Value)> {
+fn entries<'a>(json: &'a Value, key: &str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
     json.get(key).and_then(Value::as_object).into_iter().flatten()
 }
 

@@ -133,10 +133,10 @@ impl Merger {
         }
         let merged = self.field(schema, key).filter(|field| field.patch_merge);
         let order = patch.get(&format!("{ELEMENT_ORDER}{key}"));
-        if let (Some(field), Value::Array(items), Some(Value::Array(order))) = (merged, value, order) {
-            if !follows_order(items, order, field) {
-                return Err(format!("the order of {key} in the patch doesn't match {ELEMENT_ORDER}{key}"));
-            }
+        if let (Some(field), Value::Array(items), Some(Value::Array(order))) = (merged, value, order)
+            && !follows_order(items, order, field)
+        {
+            return Err(format!("the order of {key} in the patch doesn't match {ELEMENT_ORDER}{key}"));
         }
         let is_replaced = matches!(schema, Schema::Struct(ty) if ty.is_replaced_by_patch(key));
         match (original.get_mut(key), value) {

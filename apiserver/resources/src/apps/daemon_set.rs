@@ -103,11 +103,11 @@ fn default(object: &mut Value) {
         default_if_zero(strategy, "type", "RollingUpdate");
         // Another type keeps this part only if it is given.
         let is_rolling = text(strategy, "type") == "RollingUpdate";
-        if is_rolling || !strategy["rollingUpdate"].is_null() {
-            if let Some(rolling) = child(strategy, "rollingUpdate") {
-                default_if_absent(rolling, "maxUnavailable", i32::from(is_rolling));
-                default_if_absent(rolling, "maxSurge", 0);
-            }
+        if (is_rolling || !strategy["rollingUpdate"].is_null())
+            && let Some(rolling) = child(strategy, "rollingUpdate")
+        {
+            default_if_absent(rolling, "maxUnavailable", i32::from(is_rolling));
+            default_if_absent(rolling, "maxSurge", 0);
         }
     }
     default_if_absent(spec, "revisionHistoryLimit", REVISION_HISTORY_LIMIT);

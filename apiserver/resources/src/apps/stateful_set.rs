@@ -78,11 +78,11 @@ fn default(object: &mut Value) {
             set(strategy, "type", "RollingUpdate");
             child(strategy, "rollingUpdate");
         }
-        if text(strategy, "type") == "RollingUpdate" {
-            if let Some(rolling) = get_mut(strategy, "rollingUpdate").filter(|rolling| rolling.is_object()) {
-                default_if_absent(rolling, "partition", 0);
-                default_if_absent(rolling, "maxUnavailable", 1);
-            }
+        if text(strategy, "type") == "RollingUpdate"
+            && let Some(rolling) = get_mut(strategy, "rollingUpdate").filter(|rolling| rolling.is_object())
+        {
+            default_if_absent(rolling, "partition", 0);
+            default_if_absent(rolling, "maxUnavailable", 1);
         }
     }
     if let Some(retention) = child(spec, "persistentVolumeClaimRetentionPolicy") {

@@ -52,10 +52,11 @@ pub static JOBS: Kind = Kind {
             job_spec::default(spec);
         }
         let labels = at(object, "spec.template.metadata.labels").clone();
-        if !labels.is_null() && is_empty(object, "metadata.labels") {
-            if let Some(metadata) = child(object, "metadata") {
-                set(metadata, "labels", labels);
-            }
+        if !labels.is_null()
+            && is_empty(object, "metadata.labels")
+            && let Some(metadata) = child(object, "metadata")
+        {
+            set(metadata, "labels", labels);
         }
     },
     prepare: |_, object| {

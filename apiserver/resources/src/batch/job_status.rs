@@ -83,10 +83,10 @@ fn check_times(job: &Value, old: &Value, causes: &mut Causes) {
     if has(job, end) && !is(job, "Complete") {
         wrong(end, "cannot set completionTime when there is no Complete=True condition");
     }
-    if let (Some(started), Some(ended)) = (unix_s(text(job, start)), unix_s(text(job, end))) {
-        if ended < started {
-            wrong(end, "must be equal to or after `startTime`");
-        }
+    if let (Some(started), Some(ended)) = (unix_s(text(job, start)), unix_s(text(job, end)))
+        && ended < started
+    {
+        wrong(end, "must be equal to or after `startTime`");
     }
     if has(job, end) && has(old, end) && at(job, end) != at(old, end) {
         wrong(end, "field is immutable");

@@ -106,11 +106,12 @@ fn check_limit(limit: &Value, path: &str, causes: &mut Causes) {
 /// Each of these amounts is at most the next one: min, defaultRequest, default, max.
 fn check_order(limit: &Value, name: &str, path: &str, causes: &mut Causes) {
     let amount = |list: &str| Quantity::from_value(&limit[list][name]).ok().filter(|_| can_have(limit, list));
-    if let (Some(default), Some(request)) = (amount("default"), amount("defaultRequest")) {
-        if default != request && !validate::can_overcommit(name) {
-            let detail = format!("default value {default} must equal to defaultRequest value {request} in {name}");
-            check::invalid(causes, &format!("{path}.defaultRequest[{name}]"), &request.to_string().into(), &detail);
-        }
+    if let (Some(default), Some(request)) = (amount("default"), amount("defaultRequest"))
+        && default != request
+        && !validate::can_overcommit(name)
+    {
+        let detail = format!("default value {default} must equal to defaultRequest value {request} in {name}");
+        check::invalid(causes, &format!("{path}.defaultRequest[{name}]"), &request.to_string().into(), &detail);
     }
     for (lower, lower_name, upper, upper_name, wrong) in [
         ("min", "min", "max", "max", "min"),

@@ -45,10 +45,10 @@ impl Resource for Namespaces {
 
     fn default(&self, object: &mut Value) {
         let name = text(object, "metadata.name").to_owned();
-        if !name.is_empty() {
-            if let Some(labels) = child(object, "metadata").and_then(|m| child(m, "labels")) {
-                set(labels, NAME_LABEL, name);
-            }
+        if !name.is_empty()
+            && let Some(labels) = child(object, "metadata").and_then(|m| child(m, "labels"))
+        {
+            set(labels, NAME_LABEL, name);
         }
         child(object, "spec");
         if let Some(status) = child(object, "status") {

@@ -80,10 +80,11 @@ fn default(object: &mut Value) {
             defaults::template(template);
         }
     }
-    if !labels.is_null() && is_empty(object, "metadata.labels") {
-        if let Some(metadata) = child(object, "metadata") {
-            set(metadata, "labels", labels);
-        }
+    if !labels.is_null()
+        && is_empty(object, "metadata.labels")
+        && let Some(metadata) = child(object, "metadata")
+    {
+        set(metadata, "labels", labels);
     }
 }
 

@@ -42,10 +42,10 @@ fn merge_string_data(object: &mut Value) {
             Some((key.clone(), base64::engine::general_purpose::STANDARD.encode(value.as_str()?)))
         })
         .collect();
-    if !strings.is_empty() {
-        if let Some(data) = child(object, "data") {
-            strings.into_iter().for_each(|(key, value)| set(data, &key, value));
-        }
+    if !strings.is_empty()
+        && let Some(data) = child(object, "data")
+    {
+        strings.into_iter().for_each(|(key, value)| set(data, &key, value));
     }
     remove(object, "stringData");
 }

@@ -34,11 +34,10 @@ pub fn service(object: &Value, causes: &mut Causes) {
     check_source_ranges(object, kind, causes);
     if let (Some(mode), Some(hints)) =
         (meta::annotation(object, TOPOLOGY_MODE), meta::annotation(object, TOPOLOGY_HINTS))
+        && mode != hints
     {
-        if mode != hints {
-            let detail = format!("must match annotations[{TOPOLOGY_HINTS}] when both are specified");
-            check::invalid(causes, &format!("metadata.annotations[{TOPOLOGY_MODE}]"), &mode.into(), &detail);
-        }
+        let detail = format!("must match annotations[{TOPOLOGY_HINTS}] when both are specified");
+        check::invalid(causes, &format!("metadata.annotations[{TOPOLOGY_MODE}]"), &mode.into(), &detail);
     }
 }
 

@@ -45,10 +45,10 @@ pub fn take_over(pod: &mut Value) {
         for container in items_mut(spec, list) {
             let given = annotations.get(key(container)).and_then(Value::as_str).and_then(profile);
             let Some(profile) = given.filter(|profile| !check::same(profile, &of_pod)) else { continue };
-            if !has(container, "securityContext.appArmorProfile") {
-                if let Some(context) = child(container, "securityContext") {
-                    set(context, "appArmorProfile", profile);
-                }
+            if !has(container, "securityContext.appArmorProfile")
+                && let Some(context) = child(container, "securityContext")
+            {
+                set(context, "appArmorProfile", profile);
             }
         }
     }

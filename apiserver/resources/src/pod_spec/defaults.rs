@@ -192,10 +192,10 @@ fn volume(volume: &mut Value) {
             }
         }
     }
-    if let Some(claim) = get_mut(volume, "ephemeral").and_then(|e| get_mut(e, "volumeClaimTemplate")) {
-        if let Some(spec) = get_mut(claim, "spec").filter(|s| s.is_object()) {
-            default_if_absent(spec, "volumeMode", "Filesystem");
-        }
+    if let Some(claim) = get_mut(volume, "ephemeral").and_then(|e| get_mut(e, "volumeClaimTemplate"))
+        && let Some(spec) = get_mut(claim, "spec").filter(|s| s.is_object())
+    {
+        default_if_absent(spec, "volumeMode", "Filesystem");
     }
     driver_source(volume);
 }

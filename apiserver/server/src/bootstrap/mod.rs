@@ -112,25 +112,24 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
                 if let Err(error) = publisher.keep(caller, live, state.env.now()).await {
                     tracing::info!(%error, "the endpoints of the Service kubernetes were not written");
                 }
-                if masters.all_authorize_nodes() {
-                    if let Err(error) = grants::take_back_from_nodes(&*state.lister, caller).await {
-                        tracing::info!(%error, "failed to revoke the nodes' legacy permissions; will retry");
-                    }
+                if masters.all_authorize_nodes()
+                    && let Err(error) = grants::take_back_from_nodes(&*state.lister, caller).await
+                {
+                    tracing::info!(%error, "failed to revoke the nodes' legacy permissions; will retry");
                 }
-                if masters.all_serve_network_view() {
-                    if let Err(error) = grants::take_back_whole_pods(&*state.lister, caller).await {
-                        tracing::info!(
-                            %error,
-                            "failed to revoke the workers' legacy permission to read pods; will retry"
-                        );
-                    }
+                if masters.all_serve_network_view()
+                    && let Err(error) = grants::take_back_whole_pods(&*state.lister, caller).await
+                {
+                    tracing::info!(
+                        %error,
+                        "failed to revoke the workers' legacy permission to read pods; will retry"
+                    );
                 }
-                if masters.all_authorize_ingress() {
-                    if let Err(error) =
+                if masters.all_authorize_ingress()
+                    && let Err(error) =
                         grants::take_back_from_ingress(&*state.lister, caller, pause, &mut no_old_proxy_for).await
-                    {
-                        tracing::info!(%error, "failed to revoke the ingress proxies' legacy permissions; will retry");
-                    }
+                {
+                    tracing::info!(%error, "failed to revoke the ingress proxies' legacy permissions; will retry");
                 }
             }
             Err(error) => tracing::info!(%error, "identity leases cannot be read"),

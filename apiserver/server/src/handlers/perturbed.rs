@@ -72,13 +72,13 @@ impl Call<'_> {
         if params.resource_version_match != "Exact" {
             self.passed(page.revision);
         }
-        if let Some(perturbed) = self.perturbed() {
-            if page.continue_token.is_empty() {
-                let view = self.view(params);
-                perturbed.perturber.learn(&self.context.user.name, |knowledge| {
-                    knowledge.set(&view, page.revision, false);
-                });
-            }
+        if let Some(perturbed) = self.perturbed()
+            && page.continue_token.is_empty()
+        {
+            let view = self.view(params);
+            perturbed.perturber.learn(&self.context.user.name, |knowledge| {
+                knowledge.set(&view, page.revision, false);
+            });
         }
     }
 

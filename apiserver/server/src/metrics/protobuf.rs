@@ -128,10 +128,10 @@ fn add_sample(all: &mut Vec<Family>, line: &str) -> Option<()> {
     let mut words = rest.split_whitespace();
     let value = words.next()?;
     let mut metric = Metric { label, timestamp_ms: words.next().and_then(|ms| ms.parse().ok()), ..Metric::default() };
-    if let Some(family) = all.last_mut().filter(|family| family.kind == HISTOGRAM) {
-        if let Some(part @ ("_bucket" | "_sum" | "_count")) = name.strip_prefix(&family.name) {
-            return add_to_histogram(family, metric, part, value);
-        }
+    if let Some(family) = all.last_mut().filter(|family| family.kind == HISTOGRAM)
+        && let Some(part @ ("_bucket" | "_sum" | "_count")) = name.strip_prefix(&family.name)
+    {
+        return add_to_histogram(family, metric, part, value);
     }
     let (number, family) = (Some(Number { value: value.parse().ok()? }), named(all, name));
     match family.kind {

@@ -45,10 +45,10 @@ impl Objects {
         if old == new {
             return;
         }
-        if let Some(value) = old {
-            if self.index.get_mut(value).is_some_and(|keys| keys.remove(key) && keys.is_empty()) {
-                self.index.remove(value);
-            }
+        if let Some(value) = old
+            && self.index.get_mut(value).is_some_and(|keys| keys.remove(key) && keys.is_empty())
+        {
+            self.index.remove(value);
         }
         if let Some(value) = new {
             self.index.entry(value.into()).or_default().insert(key.into());

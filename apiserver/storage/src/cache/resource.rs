@@ -109,7 +109,7 @@ impl State {
         prefix: &'a str,
         start: &'a str,
         predicate: &Predicate,
-    ) -> Option<impl Iterator<Item = &'a StoredObject>> {
+    ) -> Option<impl Iterator<Item = &'a StoredObject> + use<'a>> {
         // The first change of a key since then says what it was.
         let mut changed: BTreeMap<&str, Option<&StoredObject>> = BTreeMap::new();
         for change in self.changes.from(sequence)?.filter(|c| c.key() >= start && c.key().starts_with(prefix)) {

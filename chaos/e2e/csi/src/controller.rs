@@ -71,11 +71,11 @@ impl Controller for Driver {
     ) -> Answer<ControllerUnpublishVolumeResponse> {
         let request = request.into_inner();
         self.carry_out("detach", &request.volume_id, || {
-            if let Ok(mut volume) = self.0.volumes.get(&request.volume_id) {
-                if volume.node == request.node_id || request.node_id.is_empty() {
-                    volume.node.clear();
-                    self.0.volumes.put(&request.volume_id, &volume)?;
-                }
+            if let Ok(mut volume) = self.0.volumes.get(&request.volume_id)
+                && (volume.node == request.node_id || request.node_id.is_empty())
+            {
+                volume.node.clear();
+                self.0.volumes.put(&request.volume_id, &volume)?;
             }
             Ok(ControllerUnpublishVolumeResponse {})
         })

@@ -102,7 +102,7 @@ impl Arguments {
         Search::new(self.out.clone(), self.shrink, self.jobs.unwrap_or(jobs).into())
     }
 
-    fn batches(&self, programs_max: usize) -> impl Iterator<Item = impl Iterator<Item = u64>> + '_ {
+    fn batches(&self, programs_max: usize) -> impl Iterator<Item = impl Iterator<Item = u64> + use<>> + '_ {
         let kind_of = match self.level {
             Level::Requests => generate::requests::topic_of,
             Level::Controllers => keelstone_parity::controllers::kind_of,

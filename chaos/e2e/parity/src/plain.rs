@@ -79,10 +79,11 @@ impl Plain<'_> {
             Value::Array(list) => list.into_iter().map(|item| self.value(key, item)).collect(),
             Value::Object(mut map) => {
                 let prefix = map.get("generateName").and_then(Value::as_str).unwrap_or_default().to_owned();
-                if let Some(Value::String(name)) = map.get_mut("name") {
-                    if !prefix.is_empty() && name.starts_with(&prefix) {
-                        *name = format!("{prefix}<random>");
-                    }
+                if let Some(Value::String(name)) = map.get_mut("name")
+                    && !prefix.is_empty()
+                    && name.starts_with(&prefix)
+                {
+                    *name = format!("{prefix}<random>");
                 }
                 // In `managedFields`, such a key has the name of a list item.
                 let masked = |key: &str| if key.starts_with("k:") { self.text(key) } else { key.to_owned() };

@@ -37,7 +37,7 @@ impl Measured {
     }
 }
 
-fn problems(row: Row, figures: &Figures) -> impl Iterator<Item = &'static str> {
+fn problems(row: Row, figures: &Figures) -> impl Iterator<Item = &'static str> + use<> {
     let is_behind = parameter!(row, BacklogMb).is_some() && figures.catch_up_s.is_none();
     let verdict = match figures.verdict {
         Verdict::Held => None,

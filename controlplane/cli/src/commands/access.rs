@@ -156,7 +156,7 @@ impl AccessArguments {
     }
 
     /// Returns a function that reads the compared files which the API server follows while it runs.
-    pub fn shared_files(&self) -> impl Fn() -> BTreeMap<String, String> + Send + Sync + 'static {
+    pub fn shared_files(&self) -> impl Fn() -> BTreeMap<String, String> + Send + Sync + 'static + use<> {
         let files = [
             ("authentication-config", self.authentication_config.clone()),
             ("authorization-config", self.authorization_config.clone()),

@@ -196,10 +196,10 @@ pub async fn run(mut arguments: AgentArguments, flags: &Flags) -> Result<(), Fai
         };
         arguments.address_ipv6 = Some(address);
     }
-    if let Some(score) = arguments.oom_score_adj() {
-        if let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
-            tracing::warn!(score, %error, "without CAP_SYS_RESOURCE the kernel may kill the agent before its pods");
-        }
+    if let Some(score) = arguments.oom_score_adj()
+        && let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string())
+    {
+        tracing::warn!(score, %error, "without CAP_SYS_RESOURCE the kernel may kill the agent before its pods");
     }
     let env = arguments.tls.env();
     let renew_errors = Arc::default();

@@ -73,14 +73,14 @@ async fn of_local_cluster(dir: &Path) -> Result<(), Failure> {
 /// Also warns if the cluster is healthy, but the one server that kubectl uses cannot be reached.
 async fn ask_once(servers: &Servers) -> Result<ClusterStatus, String> {
     let status = ask(&servers.each).await?;
-    if let Some(first) = servers.each.first().filter(|_| status.health == Health::Healthy) {
-        if let Ok(Err(why)) = timeout(FIRST_SERVER_TIME_MAX, first.get("/livez", "*/*")).await {
-            eprintln!(
-                "keelstone: kubectl cannot reach its server {} ({why}). Start that load balancer, with `keelstone up` \
+    if let Some(first) = servers.each.first().filter(|_| status.health == Health::Healthy)
+        && let Ok(Err(why)) = timeout(FIRST_SERVER_TIME_MAX, first.get("/livez", "*/*")).await
+    {
+        eprintln!(
+            "keelstone: kubectl cannot reach its server {} ({why}). Start that load balancer, with `keelstone up` \
                  in a local cluster, or choose a master from `kubectl config get-contexts`.",
-                first.address()
-            );
-        }
+            first.address()
+        );
     }
     Ok(status)
 }

@@ -119,7 +119,7 @@ fn versions(core: &Value, groups: &Value) -> Vec<(String, String)> {
     all
 }
 
-fn list<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
+fn list<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
     value[field].as_array().into_iter().flatten()
 }
 

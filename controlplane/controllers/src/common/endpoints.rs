@@ -118,7 +118,7 @@ pub(crate) fn services_on(
     pods: &Store<Pod>,
     services: &Store<Service>,
     matters: fn(&Node) -> bool,
-) -> impl Fn(&Node) -> Vec<String> {
+) -> impl Fn(&Node) -> Vec<String> + use<> {
     pods::add_indexes(pods);
     let (pods, services) = (pods.clone(), services.clone());
     move |node| {

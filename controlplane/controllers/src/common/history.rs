@@ -160,7 +160,7 @@ impl History {
 pub(crate) fn owners_in<T: Object + Resource>(
     owners: &Store<T>,
     selector: fn(&T) -> LabelSelector,
-) -> impl Fn(&ControllerRevision) -> Vec<String> {
+) -> impl Fn(&ControllerRevision) -> Vec<String> + use<T> {
     let owners = owners.clone();
     move |revision| owners_by_metadata(&revision.metadata, &owners, selector)
 }

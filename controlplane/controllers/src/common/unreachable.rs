@@ -18,7 +18,7 @@ pub fn is_node(nodes: &Store<Node>, name: &str) -> bool {
 }
 
 /// Maps a node to the keys of the Services that have pods on it, if it is unreachable.
-pub fn services_on(pods: &Store<Pod>, services: &Store<Service>) -> impl Fn(&Node) -> Vec<String> {
+pub fn services_on(pods: &Store<Pod>, services: &Store<Service>) -> impl Fn(&Node) -> Vec<String> + use<> {
     endpoints::services_on(pods, services, is_unreachable)
 }
 

@@ -119,12 +119,13 @@ pub fn rollout(draft: &Draft<'_>) -> (DeploymentStatus, Option<Duration>) {
         set(&mut status, failure);
     }
     // A failure that persists keeps its times.
-    if let (Some(old), Some(new)) = (find(&draft.before, REPLICA_FAILURE), find(&status, REPLICA_FAILURE)) {
-        if old.status == new.status && old.reason == new.reason {
-            let old = old.clone();
-            remove(&mut status, REPLICA_FAILURE);
-            status.conditions.get_or_insert_default().push(old);
-        }
+    if let (Some(old), Some(new)) = (find(&draft.before, REPLICA_FAILURE), find(&status, REPLICA_FAILURE))
+        && old.status == new.status
+        && old.reason == new.reason
+    {
+        let old = old.clone();
+        remove(&mut status, REPLICA_FAILURE);
+        status.conditions.get_or_insert_default().push(old);
     }
     let again_in = stuck_in(draft, &status);
     (status, again_in)

@@ -277,10 +277,10 @@ impl GarbageCollector {
     /// Queues those owners that wait for their dependents to go.
     fn wake_owners(&self, object: &Outline) {
         for uid in object.owner_uids() {
-            if let Some((kind, owner)) = self.collector.graph.find(uid) {
-                if owner.is_held_by(plan::FOREGROUND) {
-                    self.collector.enqueue(&kind, &owner);
-                }
+            if let Some((kind, owner)) = self.collector.graph.find(uid)
+                && owner.is_held_by(plan::FOREGROUND)
+            {
+                self.collector.enqueue(&kind, &owner);
             }
         }
     }

@@ -43,7 +43,7 @@ impl Indexes {
     }
 
     /// The indexes below `completions` that are in none of the sets, in order.
-    pub(super) fn missing(sets: [&Self; 3], completions: i32) -> impl Iterator<Item = i32> {
+    pub(super) fn missing(sets: [&Self; 3], completions: i32) -> impl Iterator<Item = i32> + use<> {
         let all: RangeSet<i32> = sets.iter().flat_map(|set| set.0.iter().cloned()).collect();
         let gaps: Vec<_> = all.gaps(&(0..completions.max(0))).collect();
         gaps.into_iter().flatten()

@@ -68,7 +68,7 @@ fn surplus(job: &Job, active: &[Arc<Pod>], wanted: usize) -> Vec<Arc<Pod>> {
 }
 
 /// The indexes that are not finished and that no pod works on.
-fn free_indexes(job: &Job, counts: &Counts, all: &[Arc<Pod>]) -> impl Iterator<Item = i32> {
+fn free_indexes(job: &Job, counts: &Counts, all: &[Arc<Pod>]) -> impl Iterator<Item = i32> + use<> {
     let mut taken = Indexes::default();
     // With the policy `Failed`, that includes a pod that is terminating.
     taken.extend(all.iter().filter(|pod| pods::end(job, pod).is_none()).filter_map(|pod| pods::index(pod)));

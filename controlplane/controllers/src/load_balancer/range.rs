@@ -25,7 +25,7 @@ impl Range {
         self.first.is_ipv4()
     }
 
-    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> + use<> {
         let is_ipv4 = self.is_ipv4();
         let address = move |number: u128| match u32::try_from(number) {
             Ok(number) if is_ipv4 => Ipv4Addr::from(number).into(),

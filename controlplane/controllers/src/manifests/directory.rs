@@ -55,7 +55,7 @@ fn read_file(disk: &dyn Disk, path: &Path, bytes_left: &mut usize) -> io::Result
 
 /// Returns a function that blocks, and gives a digest of the objects that the directory has now. Masters of different
 /// releases compare it, so its form must not change.
-pub fn digest_of(env: &Env, directory: &Path) -> impl Fn() -> String + Send + Sync + 'static {
+pub fn digest_of(env: &Env, directory: &Path) -> impl Fn() -> String + Send + Sync + 'static + use<> {
     let (disk, directory) = (env.disk().clone(), directory.to_owned());
     // Decoding costs much more than reading.
     let last = Mutex::new((Files::new(), digest(&Files::new())));

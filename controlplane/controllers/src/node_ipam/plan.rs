@@ -26,7 +26,7 @@ impl PodRange {
     }
 
     /// The parts that overlap none of `taken`, lowest first.
-    pub(super) fn free(self, taken: &[IpNet]) -> impl Iterator<Item = IpNet> {
+    pub(super) fn free(self, taken: &[IpNet]) -> impl Iterator<Item = IpNet> + use<> {
         let widened = |range: &IpNet| IpNet::new(range.addr(), range.prefix_len().min(self.node_prefix)).ok();
         let taken: BTreeSet<IpNet> = taken.iter().filter_map(widened).map(|range| range.trunc()).collect();
         let parts = self.cluster.subnets(self.node_prefix).into_iter().flatten();

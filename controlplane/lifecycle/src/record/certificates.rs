@@ -52,7 +52,7 @@ impl Record {
     }
 
     /// The certificates that the removal of a machine would revoke.
-    pub(crate) fn listed(&self, name: &str) -> impl Iterator<Item = &Issued> {
+    pub(crate) fn listed(&self, name: &str) -> impl Iterator<Item = &Issued> + use<'_> {
         self.machines.get(name).into_iter().flat_map(|known| &known.certificates)
     }
 

@@ -29,7 +29,7 @@ pub struct Links {
 
 impl Links {
     /// The hosts whose packets to `receiver` take these links.
-    pub fn senders_to<'a>(&'a self, receiver: &str) -> impl Iterator<Item = &'a String> {
+    pub fn senders_to<'a>(&'a self, receiver: &str) -> impl Iterator<Item = &'a String> + use<'a> {
         let own = self.groups.iter().position(|group| group.contains(receiver));
         let sends = move |at: usize| own.is_some_and(|own| if self.one_way { at < own } else { at != own });
         self.groups.iter().enumerate().filter(move |(at, _)| sends(*at)).flat_map(|(_, group)| group)

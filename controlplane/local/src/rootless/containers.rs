@@ -99,7 +99,11 @@ pub fn join(dir: &Path, spec: &ClusterSpec, processes: &Processes) -> Result<(),
     // Ordinary users do not have nft on their PATH.
     let mut path = env::var_os("PATH").unwrap_or_default();
     path.push(":/usr/sbin:/sbin");
-    env::set_var("PATH", path);
+    // SAFETY: only a process with one thread can enter a user namespace.
+    #[allow(unsafe_code)]
+    unsafe {
+        env::set_var("PATH", path);
+    }
     Ok(())
 }
 

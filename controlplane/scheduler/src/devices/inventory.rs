@@ -47,11 +47,11 @@ impl Inventory {
     }
 
     /// The slices that may have something for the node.
-    pub fn slices_for(&self, node: &str) -> impl Iterator<Item = &ResourceSlice> {
+    pub fn slices_for(&self, node: &str) -> impl Iterator<Item = &ResourceSlice> + use<'_> {
         self.at(self.by_node.get(node)).chain(self.at(Some(&self.anywhere)))
     }
 
-    pub fn slices_of(&self, driver: &str, pool: &str) -> impl Iterator<Item = &ResourceSlice> {
+    pub fn slices_of(&self, driver: &str, pool: &str) -> impl Iterator<Item = &ResourceSlice> + use<'_> {
         self.at(self.by_pool.get(&(driver.to_owned(), pool.to_owned())))
     }
 

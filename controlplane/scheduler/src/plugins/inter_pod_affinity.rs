@@ -176,7 +176,7 @@ impl InterPodAffinityState {
 
     /// The counts of the domains of nodes with these marks, by topology.
     fn domains<'a>(&'a self, marks: &'a [i64]) -> impl Iterator<Item = (&'a Topology, Option<Domain>)> {
-        self.topologies.iter().zip(marks.chunks_exact(2)).map(|(topology, marks)| (topology, topology.domain(marks)))
+        self.topologies.iter().zip(marks.as_chunks::<2>().0).map(|(topology, marks)| (topology, topology.domain(marks)))
     }
 
     fn affinity_is_met(&self, marks: &[i64]) -> bool {

@@ -17,7 +17,7 @@ pub struct Candidate<'n> {
 impl Candidate<'_> {
     /// The least is the best: fewest budgets violated, then the least important victims, then the fewest of them, then
     /// the victims that have run for the shortest time.
-    pub fn rank(&self) -> impl Ord {
+    pub fn rank(&self) -> impl Ord + use<> {
         let highest = self.victims.first().map_or(i32::MIN, |victim| victim.priority());
         // Counted from the lowest priority there is, so that one pod more is never the smaller sum.
         let sum: i64 = self.victims.iter().map(|victim| i64::from(victim.priority()) - i64::from(i32::MIN)).sum();

@@ -53,11 +53,11 @@ async fn clean_up_forever(shared: &Shared) {
                 paused.insert(uid, now + Duration::from_secs(CSI_RETRY_S));
             }
         }
-        if claims.state().withdraw_at.take_if(|at| *at <= now).is_some() {
-            if let Err(error) = claims.withdraw(&shared.config.node_name).await {
-                tracing::info!(%error, "failed to withdraw the devices of unregistered drivers");
-                claims.state().withdraw_soon(&shared.env);
-            }
+        if claims.state().withdraw_at.take_if(|at| *at <= now).is_some()
+            && let Err(error) = claims.withdraw(&shared.config.node_name).await
+        {
+            tracing::info!(%error, "failed to withdraw the devices of unregistered drivers");
+            claims.state().withdraw_soon(&shared.env);
         }
     }
 }

@@ -100,10 +100,8 @@ pub fn disconnect(shared: &Shared, resource: &str, socket: &Path) {
 async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
     let devices = &shared.devices;
     let is_new = devices.state().saved.resources.insert(resource.clone());
-    if is_new {
-        if let Err(error) = devices.save().await {
-            tracing::warn!(resource, %error, "failed to record a device resource");
-        }
+    if is_new && let Err(error) = devices.save().await {
+        tracing::warn!(resource, %error, "failed to record a device resource");
     }
     if let Ok(options) = call(plugin.client.get_device_plugin_options(Empty {})).await {
         plugin.options = options;
@@ -125,7 +123,7 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
 
 /// Listens at the node's socket in a folder. Some plug-ins register again when that is made anew, others when their own has gone: so all
 /// sockets of the folder are removed.
-pub fn listen(dir: &Path) -> io::Result<impl Stream<Item = io::Result<AnyAuthority<UnixStream>>>> {
+pub fn listen(dir: &Path) -> io::Result<impl Stream<Item = io::Result<AnyAuthority<UnixStream>>> + use<>> {
     fs::create_dir_all(dir)?;
     for entry in fs::read_dir(dir)?.flatten() {
         if entry.file_name() == SOCKET || entry.file_type().is_ok_and(|kind| kind.is_socket()) {

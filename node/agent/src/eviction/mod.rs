@@ -74,12 +74,12 @@ pub async fn watch_forever(shared: Arc<Shared>) {
         let said = format!("Attempting to reclaim {}", shortage.signal.resource());
         note_incident(&shared, EventType::Warning, "EvictionThresholdMet", said);
         // Images that nobody uses are cheaper than pods.
-        if shortage.signal.condition() == Condition::Disk {
-            if let Some(store) = shared.runtime.images() {
-                let freed_bytes = images::remove_unused(&shared, store, u64::MAX).await.unwrap_or(0);
-                if freed_bytes > 0 && find_shortage(&shared).await.is_none() {
-                    continue;
-                }
+        if shortage.signal.condition() == Condition::Disk
+            && let Some(store) = shared.runtime.images()
+        {
+            let freed_bytes = images::remove_unused(&shared, store, u64::MAX).await.unwrap_or(0);
+            if freed_bytes > 0 && find_shortage(&shared).await.is_none() {
+                continue;
             }
         }
         relieve(&shared, &shortage).await;

@@ -245,10 +245,10 @@ impl Images {
     async fn node_credentials(&self, shared: &Shared, repository: &str, causes: &mut Vec<String>) -> Vec<Credential> {
         let mut of_node = Credentials::default();
         let file = shared.config.settings.kubelet_dir.join("config.json");
-        if let Ok(text) = self.env.disk().read(&file) {
-            if let Err(why) = of_node.add_file(&text) {
-                tracing::warn!(file = %file.display(), why, "the node's own registry credentials are not used");
-            }
+        if let Ok(text) = self.env.disk().read(&file)
+            && let Err(why) = of_node.add_file(&text)
+        {
+            tracing::warn!(file = %file.display(), why, "the node's own registry credentials are not used");
         }
         let mut all = of_node.of(repository);
         all.extend(shared.options.credential_providers.of(&self.env, repository, causes).await);

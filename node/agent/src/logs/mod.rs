@@ -97,12 +97,12 @@ impl Show {
 ///
 /// # Errors
 /// If the file cannot be opened.
-pub fn stream(
+pub fn stream<F: Fn() -> bool + Send + 'static>(
     env: Env,
     path: &Path,
     wish: LogWish,
-    ended: impl Fn() -> bool + Send + 'static,
-) -> std::io::Result<impl Stream<Item = std::io::Result<Bytes>> + Send> {
+    ended: F,
+) -> std::io::Result<impl Stream<Item = std::io::Result<Bytes>> + Send + use<F>> {
     let mut reader = Reader::open(path, wish.tail_lines, wish.follow)?;
     let mut show = Show::of(&wish);
     let mut left = wish.limit_bytes.unwrap_or(u64::MAX);

@@ -65,7 +65,7 @@ fn files_of(log: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// The log files of a container, with the number of the run that wrote each.
-fn runs(dir: &Path) -> impl Iterator<Item = (u32, PathBuf)> {
+fn runs(dir: &Path) -> impl Iterator<Item = (u32, PathBuf)> + use<> {
     fs::read_dir(dir).into_iter().flatten().flatten().filter_map(|entry| {
         let name = entry.file_name().to_string_lossy().into_owned();
         let run = name.split_once(".log").and_then(|(run, _)| run.parse::<u32>().ok())?;

@@ -117,7 +117,7 @@ mod tests {
                 body.extend(message);
                 let trailers =
                     HeaderMap::from_iter([("grpc-status".parse().unwrap(), HeaderValue::from_static(status))]);
-                let data = Some(Frame::data(Bytes::from(body))).filter(|_| status == "0");
+                let data = (status == "0").then(|| Frame::data(Bytes::from(body)));
                 let frames = data.into_iter().chain([Frame::trailers(trailers)]).map(Ok::<_, Infallible>);
                 let response = Response::builder().header("content-type", "application/grpc");
                 response.body(StreamBody::new(futures::stream::iter(frames)))

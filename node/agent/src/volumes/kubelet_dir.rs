@@ -66,7 +66,7 @@ impl Volumes {
         }
         let parents: Vec<PathBuf> = due.iter().filter_map(|(at, _)| at.parent().map(Path::to_owned)).collect();
         let (record, kubelet_dir) = (self.records_dir().join(uid), self.csi.paths.dir().to_owned());
-        let unshared = Some(kubelet_dir).filter(|_| !self.is_kubelet_dir_shared.load(SeqCst));
+        let unshared = (!self.is_kubelet_dir_shared.load(SeqCst)).then_some(kubelet_dir);
         let make = move || Ok(make_dirs(&record, &dir, &parents, unshared.as_deref()));
         let dir = self.write(folders.clone(), make).await.map_err(io::Error::other)??;
         self.is_kubelet_dir_shared.store(true, SeqCst);
@@ -76,7 +76,7 @@ impl Volumes {
     }
 
     /// Removes what [`Self::publish`] has made, as work that blocks.
-    pub(super) fn withdrawal(&self, uid: &str) -> impl FnOnce() -> io::Result<()> {
+    pub(super) fn withdrawal(&self, uid: &str) -> impl FnOnce() -> io::Result<()> + use<> {
         let (record, dir) = (self.records_dir().join(uid), self.published_dir(uid));
         move || match record.try_exists()? {
             // The record comes first, so the directory may never have been made.
@@ -140,7 +140,11 @@ fn mount(place: &Place, at: &Path) -> io::Result<bool> {
     let Err(error) = mounted else { return Ok(true) };
     // A backup must not take the empty directory for the volume.
     let _ = fs::remove_dir(at);
-    Some(false).filter(|_| error.kind() == io::ErrorKind::NotFound).ok_or(error)
+    if error.kind() == io::ErrorKind::NotFound {
+        Ok(false)
+    } else {
+        Err(error)
+    }
 }
 
 fn withdraw(dir: &Path) -> io::Result<()> {

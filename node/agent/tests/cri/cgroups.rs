@@ -65,7 +65,7 @@ fn memory_limit(memory_mib: u64) -> Value {
 }
 
 /// Gives the only container of the pod `web` a memory limit, and returns a reader of the pod's limit in bytes.
-fn resize(world: &World, memory_mib: u64) -> impl Fn() -> Option<u64> {
+fn resize(world: &World, memory_mib: u64) -> impl Fn() -> Option<u64> + use<> {
     let mut pod = world.api.get("pods", "default", "web").unwrap();
     pod["spec"]["containers"][0]["resources"] = memory_limit(memory_mib);
     pod["metadata"]["generation"] = 2.into();

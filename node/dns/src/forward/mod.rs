@@ -51,7 +51,7 @@ struct Upstream {
 }
 
 impl Upstream {
-    fn order(&self, count: usize) -> impl Iterator<Item = usize> {
+    fn order(&self, count: usize) -> impl Iterator<Item = usize> + use<> {
         let (last, tries) = (self.last.load(Relaxed), if count == 0 { 0 } else { count.max(TRIES_MIN) });
         (0..tries).map(move |n| (last + n) % count)
     }

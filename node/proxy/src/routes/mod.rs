@@ -112,10 +112,10 @@ pub async fn run_with(client: Client, config: RoutesConfig) {
     if config.cluster.is_empty() {
         tracing::warn!("any range that a Node names gets a route: give --cluster-cidr to allow only the pods' range");
     }
-    if config.is_encrypted {
-        if let Err(error) = kernel::close(&config.cluster).await {
-            tracing::error!(%error, "failed to remove the unencrypted routes to pods");
-        }
+    if config.is_encrypted
+        && let Err(error) = kernel::close(&config.cluster).await
+    {
+        tracing::error!(%error, "failed to remove the unencrypted routes to pods");
     }
     let mut follower = Follower::start(&client, &config).await;
     let mut keeper = Keeper::new(client, config);

@@ -68,7 +68,7 @@ fn open(file: &[u8]) -> Result<Bolt, BackupError> {
 /// A file that passes the check can be read to its end, and has no more pairs than bytes.
 fn pages(bytes: &[u8]) -> Option<()> {
     let mut file = bytes.to_vec();
-    for page in file.chunks_exact_mut(PAGE_BYTES).take(2) {
+    for page in file.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().take(2) {
         let fnv = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
         let checksum = page[META].iter().fold(0xcbf2_9ce4_8422_2325, fnv);
         (&mut page[META.end..]).put_u64_le(checksum);
@@ -100,7 +100,7 @@ fn import(file: &[u8]) -> Result<Mvcc, BackupError> {
 /// them makes a backup that restores the same keys.
 fn etcd_rows(bytes: &[u8]) -> Option<()> {
     let (parts, mut rows) = (input::parts(bytes).map(Bytes::copy_from_slice).collect::<Vec<_>>(), Rows::new());
-    for row in parts.chunks_exact(3) {
+    for row in parts.as_chunks::<3>().0 {
         rows.entry(row[0].clone()).or_default().insert(row[1].clone(), row[2].clone());
     }
     let file = write(&rows).ok()?;

@@ -76,7 +76,8 @@ fn frames(bytes: &[u8]) -> Option<()> {
 /// Names and values, which a fuzzer cannot compress by itself, arrive whole or are refused for their size.
 fn headers(bytes: &[u8]) -> Option<()> {
     let texts: Vec<&str> = input::parts(bytes).map(input::text).collect::<Option<_>>()?;
-    let headers: Vec<_> = texts.chunks_exact(2).map(|pair| (pair[0].to_owned(), pair[1].to_owned())).collect();
+    let headers: Vec<_> =
+        texts.as_chunks::<2>().0.iter().map(|pair| (pair[0].to_owned(), pair[1].to_owned())).collect();
     let sent = [
         Frame::SynStream { stream: 1, headers: headers.clone(), last: false },
         Frame::SynReply { stream: 1, headers, last: true },

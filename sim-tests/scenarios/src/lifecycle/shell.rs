@@ -61,7 +61,7 @@ impl Terminal {
     }
 
     /// The software of [`SHELL`].
-    pub fn process(&self) -> impl Future<Output = turmoil::Result> + 'static {
+    pub fn process(&self) -> impl Future<Output = turmoil::Result> + 'static + use<> {
         let typed = self.typed.take();
         async move {
             if let Some(command) = typed {

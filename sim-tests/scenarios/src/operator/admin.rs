@@ -89,10 +89,10 @@ impl Admin {
             tokio::time::sleep(if listed.is_some() { SETTLE_TIME } else { POLL_INTERVAL }).await;
             // `member list` shows a voter from the first of the two entries that promote it, and until the second one the
             // loss of another member costs the quorum.
-            if let Some(listed) = listed.filter(|_| before.is_some() && before == self.membership()) {
-                if self.repair_once().await.is_some() {
-                    break listed;
-                }
+            if let Some(listed) = listed.filter(|_| before.is_some() && before == self.membership())
+                && self.repair_once().await.is_some()
+            {
+                break listed;
             }
         };
         let ids: Vec<u64> =

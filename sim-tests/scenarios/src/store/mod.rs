@@ -136,7 +136,7 @@ impl Scenario {
     }
 
     /// Compacts at some revision since the last compaction, often the newest; sometimes that is the end of a key.
-    fn compact_now_and_then(&self) -> impl std::future::Future<Output = ()> {
+    fn compact_now_and_then(&self) -> impl std::future::Future<Output = ()> + use<> {
         let (log, kv, clients) = (self.log.clone(), self.kv(0), self.clients.clone());
         let pause = Duration::from_millis(clients.plan.knobs.compact_ms);
         let random = clients.random("compactor");

@@ -103,10 +103,10 @@ impl State {
     /// A sync that failed: the kernel may have dropped the pages and calls them clean (what PostgreSQL's
     /// developers found in 2018), so that a later sync succeeds without them.
     pub(super) fn drop_unsynced(&mut self, id: u64) {
-        if self.random.chance(50) {
-            if let Some(inode) = self.inodes.get_mut(&id) {
-                inode.pending.clear();
-            }
+        if self.random.chance(50)
+            && let Some(inode) = self.inodes.get_mut(&id)
+        {
+            inode.pending.clear();
         }
     }
 

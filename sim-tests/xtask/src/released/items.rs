@@ -89,17 +89,17 @@ impl Lister<'_> {
             }
             _ => self.inventory.insert(parent, name, ""),
         }
-        if let Item::Type(alias) = item {
-            if let Type::Path(source) = &*alias.ty {
-                let source = source.path.segments.last().map(|segment| segment.ident.to_string());
-                self.inventory.aliases.extend(source.map(|source| (name.to_owned(), source)));
-            }
+        if let Item::Type(alias) = item
+            && let Type::Path(source) = &*alias.ty
+        {
+            let source = source.path.segments.last().map(|segment| segment.ident.to_string());
+            self.inventory.aliases.extend(source.map(|source| (name.to_owned(), source)));
         }
-        if let Some(ty) = self.workspace.unaliased(definition) {
-            if self.listed.insert(ty) || self.members == Members::AtEveryPath {
-                self.declared_members(&path, ty);
-                self.implemented_members(&path, ty);
-            }
+        if let Some(ty) = self.workspace.unaliased(definition)
+            && (self.listed.insert(ty) || self.members == Members::AtEveryPath)
+        {
+            self.declared_members(&path, ty);
+            self.implemented_members(&path, ty);
         }
     }
 

@@ -32,8 +32,8 @@ impl Macro {
         });
         let parts: Vec<TokenStream> = parts.collect();
         let rule =
-            |pair: &[TokenStream]| (pieces(pair[0].clone(), library, true), pieces(pair[1].clone(), library, false));
-        has_pub(rules).then(|| Self(parts.chunks_exact(2).map(rule).collect()))
+            |pair: &[TokenStream; 2]| (pieces(pair[0].clone(), library, true), pieces(pair[1].clone(), library, false));
+        has_pub(rules).then(|| Self(parts.as_chunks().0.iter().map(rule).collect()))
     }
 
     /// Returns `None` if no rule matches.

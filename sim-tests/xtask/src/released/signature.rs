@@ -68,6 +68,11 @@ fn text(tokens: TokenStream) -> String {
                 let (open, close) = if group.delimiter() == Delimiter::Bracket { ('[', ']') } else { ('(', ')') };
                 out += &format!("{open}{}{close}", text(group.stream()));
             }
+            // `+ use<..>` restores what a return type captured before the 2024 edition.
+            TokenTree::Ident(word) if word == "use" => {
+                out.pop();
+                tokens.find(|token| matches!(token, TokenTree::Punct(mark) if mark.as_char() == '>'));
+            }
             word => {
                 out += if out.ends_with(is_in_name) { " " } else { "" };
                 out += &word.to_string();

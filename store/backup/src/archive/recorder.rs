@@ -243,14 +243,14 @@ impl Recorder {
     async fn check_cluster(&self) -> Result<u64, Broken> {
         let (cluster_id, _) = self.source.status().await?;
         let said = self.blocking(read_progress).await?;
-        if let Some(said) = said.filter(|said| said.cluster_id != 0) {
-            if said.cluster_id != cluster_id {
-                let (theirs, ours) = (said.cluster_id, cluster_id);
-                return Err(refused(format!(
-                    "the directory is a backup of cluster {theirs:x}, not of {ours:x}: a restored or recovered \
+        if let Some(said) = said.filter(|said| said.cluster_id != 0)
+            && said.cluster_id != cluster_id
+        {
+            let (theirs, ours) = (said.cluster_id, cluster_id);
+            return Err(refused(format!(
+                "the directory is a backup of cluster {theirs:x}, not of {ours:x}: a restored or recovered \
                      cluster needs a new directory"
-                )));
-            }
+            )));
         }
         Ok(cluster_id)
     }
@@ -370,10 +370,10 @@ impl Recorder {
     async fn compare_leases(&self, log: &mut Log) -> Result<(), Broken> {
         let ids = self.source.leases().await?;
         for id in &ids {
-            if !log.leases.contains_key(id) {
-                if let Some(ttl_s) = self.source.lease_ttl_s(*id).await? {
-                    log.learn(*id, ttl_s);
-                }
+            if !log.leases.contains_key(id)
+                && let Some(ttl_s) = self.source.lease_ttl_s(*id).await?
+            {
+                log.learn(*id, ttl_s);
             }
         }
         let ids: std::collections::BTreeSet<i64> = ids.into_iter().collect();

@@ -53,7 +53,7 @@ impl Walk<'_> {
         }
         self.visited.mark(id, header.overflow)?;
         let page = self.bolt.page_body(id, header)?;
-        let mut numbers = page.bytes[super::page::HEADER_BYTES..].chunks_exact(8).map(|bytes| {
+        let mut numbers = page.bytes[super::page::HEADER_BYTES..].as_chunks::<8>().0.iter().map(|bytes| {
             let mut number = [0; 8];
             number.copy_from_slice(bytes);
             u64::from_le_bytes(number)

@@ -52,10 +52,10 @@ impl Offload for BlockingPool {
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let task = tokio::task::spawn_blocking(work);
         Box::pin(async move {
-            if let Err(error) = task.await {
-                if let Ok(panic) = error.try_into_panic() {
-                    std::panic::resume_unwind(panic);
-                }
+            if let Err(error) = task.await
+                && let Ok(panic) = error.try_into_panic()
+            {
+                std::panic::resume_unwind(panic);
             }
         })
     }

@@ -47,10 +47,10 @@ impl Index<'_> {
         if let Some(found) = newest.map_or(Ok(None), |newest| self.follow_links(newest, main))? {
             return Ok(Some(found));
         }
-        if let Some(later) = self.listed_after(key, main)? {
-            if let Some(found) = self.follow_links(later, main)? {
-                return Ok(Some(found));
-            }
+        if let Some(later) = self.listed_after(key, main)?
+            && let Some(found) = self.follow_links(later, main)?
+        {
+            return Ok(Some(found));
         }
         let found = self.listed_before(key, Revision { main: main.saturating_add(1), sub: 0 })?;
         Ok(found.filter(|version| !version.is_tombstone()))

@@ -48,10 +48,10 @@ impl Connection {
     ) -> Result<(StatusCode, Bytes), Failed> {
         let url: Uri = url.parse()?;
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(sender) = &mut idle {
-            if sender.ready().await.is_err() {
-                idle = None;
-            }
+        if let Some(sender) = &mut idle
+            && sender.ready().await.is_err()
+        {
+            idle = None;
         }
         let mut sender = match idle {
             Some(sender) => sender,

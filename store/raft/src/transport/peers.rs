@@ -86,10 +86,10 @@ impl Peers {
     /// The client for `member` at `address`, which connects at first use and reconnects by itself.
     pub(crate) fn client(&self, member: u64, address: &str) -> io::Result<Client> {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((known, client)) = clients.get(&member) {
-            if known == address {
-                return Ok(client.clone());
-            }
+        if let Some((known, client)) = clients.get(&member)
+            && known == address
+        {
+            return Ok(client.clone());
         }
         let client = self.new_client(member, address, ChannelOptions::default())?;
         clients.insert(member, (address.to_owned(), client.clone()));

@@ -70,7 +70,7 @@ impl Member {
     }
 
     /// A snapshot of the disk of a member that is down. The result rolls the disk back, which keeps the directories.
-    pub fn disk_snapshot(&self) -> impl FnOnce() {
+    pub fn disk_snapshot(&self) -> impl FnOnce() + use<> {
         let (disk, dirs) = (Arc::clone(Env::os().disk()), [self.wal_dir(), self.config.data_dir.join("state")]);
         let files = move || Vec::from_iter(dirs.iter().flat_map(|dir| Env::os().disk().list(dir).unwrap()));
         let saved = Vec::from_iter(files().into_iter().map(|file| (disk.read(&file).unwrap(), file)));

@@ -191,12 +191,12 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
     for (name, value) in headers {
         if PASSED_HEADERS.contains(name) {
             metadata.insert(name.clone(), value.clone());
-        } else if let Some(key) = name.as_str().strip_prefix(METADATA_PREFIX) {
-            if let Ok(key) = HeaderName::from_bytes(key.as_bytes()) {
-                if key != header::CONTENT_TYPE && key != header::TE {
-                    metadata.insert(key, value.clone());
-                }
-            }
+        } else if let Some(key) = name.as_str().strip_prefix(METADATA_PREFIX)
+            && let Ok(key) = HeaderName::from_bytes(key.as_bytes())
+            && key != header::CONTENT_TYPE
+            && key != header::TE
+        {
+            metadata.insert(key, value.clone());
         }
     }
     metadata

@@ -244,7 +244,10 @@ async fn restored_cluster(
     .await
 }
 
-fn import(path: &Path, epoch: Epoch) -> impl Fn(&Mvcc, Applied) -> Result<i64, BackupError> + Clone + Send + 'static {
+fn import(
+    path: &Path,
+    epoch: Epoch,
+) -> impl Fn(&Mvcc, Applied) -> Result<i64, BackupError> + Clone + Send + 'static + use<> {
     let path = path.to_owned();
     move |mvcc, applied| {
         let file = EtcdFile::open(&**Env::os().disk(), &path, false)?;

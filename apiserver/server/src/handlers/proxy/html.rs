@@ -111,12 +111,11 @@ fn rewrite_tag(tag: &[u8], name_end: usize, links: &[&str], lead: impl Fn(&str) 
         let end = start + tag[start..].iter().position(is_value_end).unwrap_or(tag.len() - start);
         if out.len() <= HTML_REWRITTEN_BYTES_MAX
             && links.iter().any(|link| attribute.eq_ignore_ascii_case(link.as_bytes()))
+            && let Ok(url) = std::str::from_utf8(&tag[start..end])
         {
-            if let Ok(url) = std::str::from_utf8(&tag[start..end]) {
-                out.extend_from_slice(&tag[written..start]);
-                out.extend_from_slice(lead(url).as_bytes());
-                written = end;
-            }
+            out.extend_from_slice(&tag[written..start]);
+            out.extend_from_slice(lead(url).as_bytes());
+            written = end;
         }
         at = end + usize::from(quote.is_some());
     }

@@ -147,7 +147,8 @@ impl Session<'_> {
     }
 
     fn mutated(&self, request: &Request<'_>) -> Vec<u8> {
-        let numbers: Vec<u16> = request.body.chunks_exact(2).map(|two| u16::from_le_bytes([two[0], two[1]])).collect();
+        let numbers: Vec<u16> =
+            request.body.as_chunks::<2>().0.iter().map(|two| u16::from_le_bytes([two[0], two[1]])).collect();
         let mut object = if request.method == "POST" { self.kind.valid_object() } else { self.object.clone() };
         if self.kind.is_built_in() {
             for numbers in numbers.chunks(CHOICES_PER_CHANGE).take(CHANGES_MAX) {

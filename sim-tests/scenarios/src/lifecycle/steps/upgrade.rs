@@ -126,7 +126,7 @@ impl Operator {
     /// No master's record and no machine's keys have a configuration, which the previous release does not know.
     fn check_way_back(&self) -> Checked {
         for (machine, role) in self.fleet.all() {
-            let of_record = Some(&machine).filter(|_| role == Role::Master).and_then(|master| config_of(master).ok());
+            let of_record = if role == Role::Master { config_of(&machine).ok() } else { None };
             let mut all = of_record.into_iter().chain(ClusterConfig::read(&machine.pki(role)).ok());
             if let Some(config) = all.find(|config| *config != ClusterConfig::default()) {
                 return Err(Violation::new(ROLLBACK, format!("{} has {config:?}", machine.name())));

@@ -29,10 +29,10 @@ pub async fn run(scenario: Scenario) {
             tokio::time::sleep(LOOK_INTERVAL).await;
             // Nothing yet is no state.
             let version = informer.store().version() as i64;
-            if version > 0 {
-                if let Err(violation) = newest.observe("a part that was restarted", version) {
-                    scenario.shared.violated(violation);
-                }
+            if version > 0
+                && let Err(violation) = newest.observe("a part that was restarted", version)
+            {
+                scenario.shared.violated(violation);
             }
         }
     }

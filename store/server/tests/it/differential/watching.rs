@@ -95,10 +95,11 @@ impl Watching {
         let one = self.said.entry(answer.watch_id).or_default();
         one.created |= answer.created;
         let revision = |event: &mvccpb::Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
-        if let (Some(last), Some(first)) = (one.events.last(), answer.events.first()) {
-            if revision(last) == revision(first) && !one.fragmented {
-                one.torn = Some(revision(first));
-            }
+        if let (Some(last), Some(first)) = (one.events.last(), answer.events.first())
+            && revision(last) == revision(first)
+            && !one.fragmented
+        {
+            one.torn = Some(revision(first));
         }
         one.fragmented = answer.fragment;
         one.events.extend(answer.events);
