@@ -27,9 +27,5 @@ pub fn check_kind(api_version: &str, kind: &str, group: &str, versions: &[&str],
 /// All faults of a document, in one message.
 pub fn sound(causes: &Causes) -> Result<(), String> {
     let wrong: Vec<String> = causes.list().iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
-    if wrong.is_empty() {
-        Ok(())
-    } else {
-        Err(wrong.join("; "))
-    }
+    if wrong.is_empty() { Ok(()) } else { Err(wrong.join("; ")) }
 }

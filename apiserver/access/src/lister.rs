@@ -1,7 +1,7 @@
 use std::{ops::Deref, sync::Arc};
 
 use async_trait::async_trait;
-use keelstone_machinery::{gvk::GroupVersionKind, meta, status::ApiResult, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, gvk::GroupVersionKind, meta, status::ApiResult};
 use serde_json::Value;
 
 /// An object in memory, shared with the cache that holds it.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, mem::take};
 
 use async_trait::async_trait;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::constants::KEPT_ANSWERS_MAX;

@@ -8,13 +8,13 @@ use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
+    Attributes, User,
     authn::{Authenticator, TokenError},
     authz::{Authorize, PolicyRule, Rbac},
     constants::REVIEW_RULES_MAX,
-    Attributes, User,
 };
 
 /// The metadata that an access review must not have. The server would overwrite the other fields.

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_env::Identity;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The group of all authenticated users.
 pub const ALL_AUTHENTICATED: &str = "system:authenticated";

@@ -8,7 +8,7 @@ use std::{
 use keelstone_machinery::quantity::Quantity;
 
 use crate::{
-    check::{check, Env},
+    check::{Env, check},
     constants::CLAIM_PATTERNS_BYTES_MAX,
     estimate::cost_max,
     library::{patterns::Patterns, semver::Semver},
@@ -77,8 +77,7 @@ impl DeviceSelector {
             Ok(Value::Bool(matches)) => Ok(matches),
             Ok(other) => Err(format!("CEL result of type {} could not be converted to bool", other.type_name())),
             Err(error) => {
-                let hint =
-                    "consider using CEL optional chaining (.? followed by orValue()) or guarding the check with \
+                let hint = "consider using CEL optional chaining (.? followed by orValue()) or guarding the check with \
                             has() for optional fields";
                 let text = error.to_string();
                 Err(if text.contains("no such key:") { format!("{text}. {hint}") } else { text })

@@ -22,7 +22,7 @@ mod types;
 mod value;
 
 pub use check::Env;
-pub use devices::{version, Device, DeviceSelector};
+pub use devices::{Device, DeviceSelector, version};
 pub use facts::kind_type;
 pub use issue::Issues;
 pub use library::authorizer::{Authorizer, Check, Decision, Question, Target};
@@ -30,7 +30,7 @@ pub use library::regex::compile as pattern;
 pub use policy::Conditions;
 pub use program::{Inputs, Program};
 pub use rules::{RuleResults, Rules};
-pub use schema::{escape, Schema};
+pub use schema::{Schema, escape};
 pub use types::{Struct, Type};
 pub use value::{Error, Key, List, Made, Map, Text, Value};
 

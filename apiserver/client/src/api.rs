@@ -1,21 +1,21 @@
 use std::{marker::PhantomData, sync::Arc};
 
 use bytes::Bytes;
-use futures::{stream::BoxStream, StreamExt};
+use futures::{StreamExt, stream::BoxStream};
 use http::{HeaderValue, Method};
 use http_body_util::BodyExt;
 use keelstone_machinery::{
     gvk::GroupVersionResource,
-    history_header::{History, HISTORY_HEADER},
+    history_header::{HISTORY_HEADER, History},
     meta,
 };
-use serde::{de::DeserializeOwned, Deserialize};
-use serde_json::{json, value::RawValue, Value};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json, value::RawValue};
 
 use crate::{
-    client::{decode, Client},
+    client::{Client, decode},
     creations,
-    decode::{encode, put_back, Holder, Unreadable},
+    decode::{Holder, Unreadable, encode, put_back},
     error::{ClientError, ClientResult},
     object::{DynamicObject, Object},
     options::{DeleteOptions, ListOptions, LogOptions, Patch, PatchOptions, WatchOptions},

@@ -1,21 +1,22 @@
 use std::{io, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use futures::{future::BoxFuture, FutureExt};
-use http::{header, HeaderValue, Method, Request, Response, StatusCode};
+use futures::{FutureExt, future::BoxFuture};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use k8s_openapi::Resource;
 use keelstone_env::{Env, Random};
 use keelstone_machinery::{
-    fence::{FENCED_PATH_PREFIX, FENCED_REASON, FENCE_HEADER},
+    fence::{FENCE_HEADER, FENCED_PATH_PREFIX, FENCED_REASON},
     gvk::GroupVersionResource,
     status::ApiStatus,
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::{timeout_at, Instant};
+use tokio::time::{Instant, timeout_at};
 
 use crate::{
+    RequestMeter,
     api::Api,
     constants::{FENCED_RETRIES_MAX, REQUEST_MS_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_S_MAX, THROTTLE_RETRIES_MAX},
     decode::{Decoder, SharedObjects, Transform},
@@ -23,7 +24,6 @@ use crate::{
     leader::Leadership,
     object::{DynamicObject, Object},
     transport::{Body, TcpOptions, TcpTransport, Transport, TransportError},
-    RequestMeter,
 };
 
 /// Decides, just before a mutating request is sent, whether it still may be.
@@ -328,11 +328,7 @@ fn fenced(request: &Request<Bytes>, fence: &str) -> ClientResult<Request<Bytes>>
 }
 
 fn unanswered(mutating: bool, text: String) -> ClientError {
-    if mutating {
-        ClientError::OutcomeUnknown(text)
-    } else {
-        ClientError::Transport(text)
-    }
+    if mutating { ClientError::OutcomeUnknown(text) } else { ClientError::Transport(text) }
 }
 
 /// A pause between `least` and a bound that doubles with each retry. Thousands of nodes that all came back after the

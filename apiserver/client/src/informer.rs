@@ -8,10 +8,10 @@ use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use keelstone_env::{
+    Backoff,
     bug::{self, Bug},
     contained,
     fault::{self, Point, Sight},
-    Backoff,
 };
 use tokio::{task::JoinHandle, time::Instant};
 
@@ -24,7 +24,7 @@ use crate::{
     error::{ClientError, ClientResult},
     object::Object,
     options::{ListOptions, VersionMatch, WatchOptions},
-    store::{parse_version, Store},
+    store::{Store, parse_version},
     watch::WatchEvent,
 };
 

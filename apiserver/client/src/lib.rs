@@ -31,12 +31,12 @@ pub use events::{EventRecorder, EventType, ObjectRef};
 pub use informer::{Informer, InformerOptions};
 pub use leader::{FailureDetector, LeaderConfig, LeaderElector, Leadership};
 pub use meter::RequestMeter;
-pub use object::{object_key, split_key, DynamicObject, Object};
+pub use object::{DynamicObject, Object, object_key, split_key};
 pub use options::{
     DeleteOptions, ListOptions, LogOptions, Patch, PatchOptions, Propagation, VersionMatch, WatchOptions,
 };
 pub use query::Query;
-pub use store::{parse_version, Index, Store, StoreEvent, Subscription};
+pub use store::{Index, Store, StoreEvent, Subscription, parse_version};
 pub use tokio_util::sync::CancellationToken;
 pub use transport::{
     Body, BoxError, ChangingTransport, ClusterPin, Credentials, InProcess, TcpOptions, TcpTransport, Transport,

@@ -1,6 +1,6 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelstone_machinery::gvk::GroupVersionKind;
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 /// The parts of an object's metadata that clients, stores and controllers need. Every type of k8s-openapi that has
@@ -41,11 +41,7 @@ pub trait Object: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
 
 /// `namespace/name`, or `name` if the namespace is empty.
 pub fn object_key(namespace: &str, name: &str) -> String {
-    if namespace.is_empty() {
-        name.to_owned()
-    } else {
-        [namespace, "/", name].concat()
-    }
+    if namespace.is_empty() { name.to_owned() } else { [namespace, "/", name].concat() }
 }
 
 /// Splits a key made by [`object_key`] into namespace (empty if there is none) and name.

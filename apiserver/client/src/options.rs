@@ -1,6 +1,6 @@
 //! Parameters of API calls, as in the query strings and bodies of the Kubernetes API.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// How a list treats its resourceVersion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::{
 
 use keelstone_env::{bug::LifecycleBug, contain};
 use tokio::{
-    sync::{watch, Notify},
+    sync::{Notify, watch},
     time::timeout,
 };
 
@@ -14,7 +14,7 @@ use crate::{
     api::Api,
     constants::{CONFIRM_MS_MAX, SUBSCRIPTION_EVENTS_MAX},
     error::{ClientError, ClientResult},
-    object::{object_key, split_key, Object},
+    object::{Object, object_key, split_key},
 };
 
 type IndexFn<T> = dyn Fn(&T) -> Vec<String> + Send + Sync;

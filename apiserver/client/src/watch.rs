@@ -6,11 +6,11 @@ use futures::Stream;
 use http_body_util::BodyExt;
 use keelstone_machinery::status::ApiStatus;
 use serde::Deserialize;
-use serde_json::{value::RawValue, Value};
+use serde_json::{Value, value::RawValue};
 use tokio::time::timeout;
 
 use crate::{
-    client::{decode, Client},
+    client::{Client, decode},
     constants::{WATCH_IDLE_MS_MAX, WATCH_LINE_BYTES_MAX},
     decode::{Holder, Unreadable},
     error::{ClientError, ClientResult},

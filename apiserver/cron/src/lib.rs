@@ -5,7 +5,7 @@ mod parse;
 
 use std::time::Duration;
 
-use jiff::{civil, tz::TimeZone, Timestamp, ToSpan};
+use jiff::{Timestamp, ToSpan, civil, tz::TimeZone};
 
 /// A day that no schedule names in so many days never comes: the longest gap is that between two 29ths of February.
 const DAYS_MAX: usize = 8 * 366 + 1;

@@ -1,7 +1,7 @@
 //! The columns of a version in the Table form.
 
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::json_path::JsonPath;
 

@@ -2,10 +2,10 @@
 
 use keelstone_machinery::{
     field::{Causes, Path, Step},
-    gvk::{parse_api_version, GroupVersionKind},
+    gvk::{GroupVersionKind, parse_api_version},
     meta, schema as builtin, validation,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::schema::Schema;
 

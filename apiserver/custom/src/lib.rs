@@ -22,7 +22,7 @@ mod version;
 
 pub use scale::Scale;
 pub use schema::Schema;
-pub use version::{is_terminating, served, stored, Version};
+pub use version::{Version, is_terminating, served, stored};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

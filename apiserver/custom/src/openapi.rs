@@ -2,7 +2,7 @@
 
 use std::iter::once;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const METADATA: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 

@@ -289,18 +289,38 @@ mod tests {
         assert_eq!(spec(json!({"name": "ab", "size": 1.0, "port": "http", "half": 1})), [""; 0]);
         assert_eq!(spec(json!({})), ["spec.name: Required value"]);
         for (field, value, error) in [
-            ("size", json!("x"), "spec.size: Invalid value: \"string\": spec.size in body must be of type integer: \"string\""),
+            (
+                "size",
+                json!("x"),
+                "spec.size: Invalid value: \"string\": spec.size in body must be of type integer: \"string\"",
+            ),
             ("size", json!(0), "spec.size: Invalid value: 0: spec.size in body should be greater than or equal to 1"),
             ("size", json!(11), "spec.size: Invalid value: 11: spec.size in body should be less than or equal to 10"),
-            ("size", json!(null), "spec.size: Invalid value: \"null\": spec.size in body must be of type integer: \"null\""),
+            (
+                "size",
+                json!(null),
+                "spec.size: Invalid value: \"null\": spec.size in body must be of type integer: \"null\"",
+            ),
             ("half", json!(0), "spec.half: Invalid value: 0: spec.half in body should be greater than 0"),
             ("mode", json!("C"), "spec.mode: Unsupported value: \"C\": supported values: \"A\", \"B\""),
-            ("port", json!(1.5), "spec.port: Invalid value: \"number\": spec.port in body must be of type integer,string: \"number\""),
+            (
+                "port",
+                json!(1.5),
+                "spec.port: Invalid value: \"number\": spec.port in body must be of type integer,string: \"number\"",
+            ),
             ("when", json!("x"), "spec.when: Invalid value: \"x\": spec.when in body must be of type date-time: \"x\""),
             ("list", json!([]), "spec.list: Invalid value: 0: spec.list in body should have at least 1 items"),
             ("list", json!(["a", "b", "c"]), "spec.list: Too many: 3: must have at most 2 items"),
-            ("list", json!([1]), "spec.list[0]: Invalid value: \"integer\": spec.list[0] in body must be of type string: \"integer\""),
-            ("one", json!({"a": 1, "b": 1}), "<nil>: Invalid value: \"\": \"spec.one\" must validate one and only one schema (oneOf). Found 2 valid alternatives"),
+            (
+                "list",
+                json!([1]),
+                "spec.list[0]: Invalid value: \"integer\": spec.list[0] in body must be of type string: \"integer\"",
+            ),
+            (
+                "one",
+                json!({"a": 1, "b": 1}),
+                "<nil>: Invalid value: \"\": \"spec.one\" must validate one and only one schema (oneOf). Found 2 valid alternatives",
+            ),
         ] {
             let mut object = json!({"name": "ab"});
             object[field] = value;

@@ -1,14 +1,14 @@
 use keelstone_cel::Rules;
 use keelstone_machinery::{
+    ApiResult, ApiStatus, ResourceInfo, SubresourceInfo,
     facts::Facts,
     field::{Causes, Path, Step},
     gvk::version_preference,
     kept, meta,
     openapi::SELECTABLE_FIELDS,
-    schema::{unknown_fields, CustomFields},
-    ApiResult, ApiStatus, ResourceInfo, SubresourceInfo,
+    schema::{CustomFields, unknown_fields},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     columns::Columns, configuration, constants::FILLED_VALUES_MAX, defaults, definition::is_established, embedded,

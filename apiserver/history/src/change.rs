@@ -2,7 +2,7 @@ use keelstone_machinery::{gvk::GroupResource, meta};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{authors, mask, Moment};
+use crate::{Moment, authors, mask};
 
 /// The labels of the endpoints that controllers derive from pods, which are a Service's status in all but name.
 const DERIVED: [(&str, &str); 2] = [
@@ -76,11 +76,7 @@ impl Change {
 
     /// The newer of the two versions that exists.
     pub fn object(&self) -> &Value {
-        if self.after.is_null() {
-            &self.before
-        } else {
-            &self.after
-        }
+        if self.after.is_null() { &self.before } else { &self.after }
     }
 }
 

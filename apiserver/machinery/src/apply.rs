@@ -26,13 +26,13 @@ pub use scale::{scale_owners, scale_owners_by_version, settle_scale, settle_scal
 pub use versions::Versions;
 
 use futures::FutureExt;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::schema::Schema;
 use crate::status::{ApiResult, ApiStatus};
 use crate::{meta, zeros};
 
-use compare::{compare, compare_stored, Comparison};
+use compare::{Comparison, compare, compare_stored};
 use conflict::conflict;
 use managed::Entry;
 use merge::merge;

@@ -12,7 +12,7 @@ mod yaml;
 #[cfg(test)]
 mod tests;
 
-use base64::engine::{general_purpose::PAD, GeneralPurpose};
+use base64::engine::{GeneralPurpose, general_purpose::PAD};
 use serde_json::{Map, Number, Value};
 
 pub use duration::parse as parse_duration;
@@ -20,7 +20,7 @@ pub use manifests::decode_manifests;
 
 use crate::constants::{BODY_BYTES_MAX, BODY_VALUES_MAX, STRICT_ERRORS_MAX};
 use crate::facts::Facts;
-use crate::gvk::{parse_api_version, GroupVersionKind};
+use crate::gvk::{GroupVersionKind, parse_api_version};
 use crate::meta;
 use crate::status::{ApiResult, ApiStatus};
 

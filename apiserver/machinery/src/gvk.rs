@@ -39,11 +39,7 @@ pub fn parse_api_version(api_version: &str) -> (&str, &str) {
 
 /// Joins group and version: `apps/v1`, or `v1` for the core group.
 pub fn api_version(group: &str, version: &str) -> String {
-    if group.is_empty() {
-        version.to_owned()
-    } else {
-        format!("{group}/{version}")
-    }
+    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
 }
 
 /// Clients should prefer the highest: v10 before v2 before v2beta1 before v1beta2 before v1alpha1, then all others.
@@ -87,11 +83,7 @@ impl GroupVersionResource {
 }
 
 fn dotted(f: &mut fmt::Formatter<'_>, name: &str, group: &str) -> fmt::Result {
-    if group.is_empty() {
-        f.write_str(name)
-    } else {
-        write!(f, "{name}.{group}")
-    }
+    if group.is_empty() { f.write_str(name) } else { write!(f, "{name}.{group}") }
 }
 
 impl fmt::Display for GroupResource {

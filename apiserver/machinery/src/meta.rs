@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Map, Value};
-use time::format_description::well_known::Rfc3339;
 use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 use crate::{
-    gvk::{parse_api_version, GroupVersionKind},
+    gvk::{GroupVersionKind, parse_api_version},
     lookup,
 };
 

@@ -13,7 +13,7 @@ mod tests;
 use std::fmt::Write;
 
 use prost::Message;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::gvk::api_version;
@@ -21,7 +21,7 @@ use crate::resource_info::ResourceInfo;
 
 use schemas::{Schemas, Version};
 
-pub use joined::{v2_joined, v2_joined_protobuf, V2Part};
+pub use joined::{V2Part, v2_joined, v2_joined_protobuf};
 
 /// The media type under which `v2_protobuf` is served.
 pub const V2_PROTOBUF: &str = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";

@@ -27,11 +27,7 @@ pub fn decode(text: &str) -> String {
 
 /// As [`decode`], for a key or a value of a query, where `+` is a space.
 pub fn decode_query(text: &str) -> String {
-    if text.contains('+') {
-        decode(&text.replace('+', " "))
-    } else {
-        decode(text)
-    }
+    if text.contains('+') { decode(&text.replace('+', " ")) } else { decode(text) }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Single fields of an object that is still JSON text, for readers that need no tree of it.
 
-use serde::{de::IgnoredAny, Deserialize};
+use serde::{Deserialize, de::IgnoredAny};
 use serde_json::Deserializer;
 
 /// Decodes one top-level field of compact JSON, and reads nothing after it: `metadata` comes before `spec` and `status`.

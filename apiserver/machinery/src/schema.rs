@@ -6,10 +6,10 @@ use base64::Engine;
 use serde_json::{Map, Value};
 
 use crate::codec::protobuf::zero;
-use crate::codec::{duration, json_type, time, whole_floats_to_integers, BASE64};
+use crate::codec::{BASE64, duration, json_type, time, whole_floats_to_integers};
 use crate::constants::STRICT_ERRORS_MAX;
-use crate::facts::{disabled_fields, Facts, Shape, TypeFacts, TypeId};
-use crate::field::{quoted, Step};
+use crate::facts::{Facts, Shape, TypeFacts, TypeId, disabled_fields};
+use crate::field::{Step, quoted};
 use crate::gvk::GroupVersionKind;
 use crate::quantity::Quantity;
 use crate::status::{ApiResult, ApiStatus};
@@ -559,12 +559,30 @@ mod tests {
     #[test]
     fn wrong_types_are_errors() {
         let cases = [
-            (json!({"spec": {"replicas": "x"}}), "json: cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32"),
-            (json!({"spec": {"replicas": 1.5}}), "json: cannot unmarshal number 1.5 into Go struct field DeploymentSpec.spec.replicas of type int32"),
-            (json!({"spec": {"replicas": 5_000_000_000_i64}}), "json: cannot unmarshal number 5000000000 into Go struct field DeploymentSpec.spec.replicas of type int32"),
-            (json!({"spec": []}), "json: cannot unmarshal array into Go struct field Deployment.spec of type v1.DeploymentSpec"),
-            (json!({"metadata": {"labels": {"a": 1}}}), "json: cannot unmarshal number into Go struct field ObjectMeta.metadata.labels.a of type string"),
-            (json!({"spec": {"template": {"spec": {"containers": [{"image": true}]}}}}), "json: cannot unmarshal bool into Go struct field Container.spec.template.spec.containers.image of type string"),
+            (
+                json!({"spec": {"replicas": "x"}}),
+                "json: cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32",
+            ),
+            (
+                json!({"spec": {"replicas": 1.5}}),
+                "json: cannot unmarshal number 1.5 into Go struct field DeploymentSpec.spec.replicas of type int32",
+            ),
+            (
+                json!({"spec": {"replicas": 5_000_000_000_i64}}),
+                "json: cannot unmarshal number 5000000000 into Go struct field DeploymentSpec.spec.replicas of type int32",
+            ),
+            (
+                json!({"spec": []}),
+                "json: cannot unmarshal array into Go struct field Deployment.spec of type v1.DeploymentSpec",
+            ),
+            (
+                json!({"metadata": {"labels": {"a": 1}}}),
+                "json: cannot unmarshal number into Go struct field ObjectMeta.metadata.labels.a of type string",
+            ),
+            (
+                json!({"spec": {"template": {"spec": {"containers": [{"image": true}]}}}}),
+                "json: cannot unmarshal bool into Go struct field Container.spec.template.spec.containers.image of type string",
+            ),
         ];
         for (mut object, text) in cases {
             assert_eq!(prune(&deployment(), &mut object), Err(text.to_owned()));

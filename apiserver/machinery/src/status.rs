@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
-use crate::field::{quoted, Causes};
+use crate::field::{Causes, quoted};
 use crate::gvk::{GroupKind, GroupResource};
 
 pub type ApiResult<T> = Result<T, ApiStatus>;

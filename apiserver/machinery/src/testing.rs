@@ -2,8 +2,8 @@
 
 use std::slice::Iter;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
-use serde_json::{json, Map, Value};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Map, Value, json};
 
 use crate::{
     facts::{Facts, Shape, TypeId},
@@ -36,14 +36,12 @@ const NULL_ONE_IN: usize = 12;
 /// Fields that say how much is to be done. Tests are about what is odd, not about what is much.
 const AMOUNTS: [&str; 3] = ["/spec/replicas", "/spec/parallelism", "/spec/completions"];
 /// A request for a certificate, which its key has signed (DER in base64).
-const REQUEST: &str =
-    "MIHqMIGRAgEAMC8xFTATBgNVBAoMDHN5c3RlbTpub2RlczEWMBQGA1UEAwwNc3lzdGVtOm5vZGU6bjBZMBMGByqGSM49AgEGCCqG\
+const REQUEST: &str = "MIHqMIGRAgEAMC8xFTATBgNVBAoMDHN5c3RlbTpub2RlczEWMBQGA1UEAwwNc3lzdGVtOm5vZGU6bjBZMBMGByqGSM49AgEGCCqG\
     SM49AwEHA0IABLToI4FcQ4tn0+U4R3ZUcceRbvKi2LVxk+RlOQL/JbcCTnKxoN8PsmXq4NK6QjQvEGRsfPywCKLOoS+qycV86L6g\
     ADAKBggqhkjOPQQDAgNIADBFAiAadklwV8yrFhKZEtYHPwrYoWtVBDIs96tLkUw+UeBbJgIhAN8WdkWojswCcMi0lK2CMIRc3VA1\
     07uPwwLY4YyukzmB";
 /// A certificate that may sign others (DER in base64).
-const AUTHORITY: &str =
-    "MIIBbjCCARWgAwIBAgIUDWQkGFJfaV9Z5ibqcpFUpUmkcSowCgYIKoZIzj0EAwIwDDEKMAgGA1UEAwwBYTAgFw0yNjEyMjAwNDUx\
+const AUTHORITY: &str = "MIIBbjCCARWgAwIBAgIUDWQkGFJfaV9Z5ibqcpFUpUmkcSowCgYIKoZIzj0EAwIwDDEKMAgGA1UEAwwBYTAgFw0yNjEyMjAwNDUx\
     MTFaGA8yMTI2MTEyNjA0NTExMVowDDEKMAgGA1UEAwwBYTBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABLToI4FcQ4tn0+U4R3ZU\
     cceRbvKi2LVxk+RlOQL/JbcCTnKxoN8PsmXq4NK6QjQvEGRsfPywCKLOoS+qycV86L6jUzBRMB0GA1UdDgQWBBSwzL5FL4ebDFsy\
     BXSmPlenCkBByTAfBgNVHSMEGDAWgBSwzL5FL4ebDFsyBXSmPlenCkBByTAPBgNVHRMBAf8EBTADAQH/MAoGCCqGSM49BAMCA0cA\

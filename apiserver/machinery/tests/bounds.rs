@@ -1,6 +1,7 @@
 //! Patches and bodies whose result, or whose work, is larger than they are.
 
 use keelstone_machinery::{
+    ApiStatus,
     apply::apply,
     codec::{self, JSON, PROTOBUF, YAML},
     constants::{
@@ -12,9 +13,8 @@ use keelstone_machinery::{
     patch::{json_patch, strategic_merge_patch},
     readable::RESERVED_KEY,
     schema::Schema,
-    ApiStatus,
 };
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 /// Maps within each other, each under the key `a`.
 fn nested(levels: usize) -> Value {
@@ -80,11 +80,13 @@ fn a_strategic_patch_may_repeat_a_key_but_not_without_end() {
     let pod = json!({"spec": {"containers": [{"name": "c", "image": image}]}});
     let patch = |repeats: usize| json!({"spec": {"containers": vec![json!({"name": "c"}); 1 + repeats]}});
     assert!(strategic_merge_patch(&gvk, &pod, &patch(4)).is_ok());
-    assert!(strategic_merge_patch(&gvk, &pod, &patch(5))
-        .map(drop)
-        .unwrap_err()
-        .message
-        .contains("limited to 3145728 bytes"));
+    assert!(
+        strategic_merge_patch(&gvk, &pod, &patch(5))
+            .map(drop)
+            .unwrap_err()
+            .message
+            .contains("limited to 3145728 bytes")
+    );
 }
 
 /// Compared each with each, these lists take minutes.

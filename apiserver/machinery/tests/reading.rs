@@ -4,7 +4,7 @@ use keelstone_machinery::codec::{self, Decoded, JSON, PROTOBUF, YAML};
 use keelstone_machinery::constants::{BODY_BYTES_MAX, BODY_VALUES_MAX, YAML_VALUES_FREE};
 use keelstone_machinery::gvk::GroupVersionKind;
 use keelstone_machinery::schema;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 fn read(text: &str) -> Result<Decoded, String> {
     codec::decode_yaml(text.as_bytes()).map_err(|error| error.message)

@@ -2,19 +2,19 @@ mod succession;
 
 use std::sync::Arc;
 
-use rustls::{crypto::ring::sign::any_supported_type, sign::SigningKey, SignatureScheme};
-use rustls_pki_types::{pem::PemObject, PrivateKeyDer};
+use rustls::{SignatureScheme, crypto::ring::sign::any_supported_type, sign::SigningKey};
+use rustls_pki_types::{PrivateKeyDer, pem::PemObject};
 use time::OffsetDateTime;
 use yasna::{
-    models::{GeneralizedTime, ObjectIdentifier, UTCTime},
     DERWriter, DERWriterSeq, Tag,
+    models::{GeneralizedTime, ObjectIdentifier, UTCTime},
 };
 
 use crate::{
+    Certificate, P256Key, Request, USAGES,
     certificate::{labeled, to_pem},
     certificates,
     constants::Meaning,
-    Certificate, P256Key, Request, USAGES,
 };
 
 /// Times from this year on are written in another form (RFC 5280, 4.1.2.5).
@@ -239,7 +239,7 @@ fn write_bits(writer: DERWriter<'_>, bits: &[u8]) {
 mod tests {
     use super::*;
     use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SignatureAlgorithm};
-    use rustls::{client::danger::ServerCertVerifier, client::WebPkiServerVerifier, RootCertStore};
+    use rustls::{RootCertStore, client::WebPkiServerVerifier, client::danger::ServerCertVerifier};
     use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
     use std::time::Duration;
 

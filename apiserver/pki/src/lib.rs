@@ -12,8 +12,8 @@ mod request;
 mod sec1;
 
 pub use alt_names::AltNames;
-pub use authority::{public_key_pem, Authority, AuthorityError, Terms};
-pub use certificate::{certificates, certificates_lossy, Certificate, CertificateError};
+pub use authority::{Authority, AuthorityError, Terms, public_key_pem};
+pub use certificate::{Certificate, CertificateError, certificates, certificates_lossy};
 pub use constants::USAGES;
 pub use key::{KeyKind, PublicKey};
 pub use new_key::NewKey;

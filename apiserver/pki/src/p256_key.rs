@@ -1,5 +1,5 @@
 use p256::{
-    ecdsa::{signature::Signer, DerSignature, SigningKey},
+    ecdsa::{DerSignature, SigningKey, signature::Signer},
     pkcs8::{DecodePrivateKey, EncodePrivateKey, EncodePublicKey, LineEnding},
 };
 

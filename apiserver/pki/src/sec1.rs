@@ -1,5 +1,5 @@
 use pem::{EncodeConfig, LineEnding, Pem};
-use yasna::{models::ObjectIdentifier, Tag};
+use yasna::{Tag, models::ObjectIdentifier};
 
 const EC_PUBLIC_KEY: &[u64] = &[1, 2, 840, 10045, 2, 1];
 
@@ -41,7 +41,7 @@ pub fn to_sec1(key_pem: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use rustls::crypto::ring::sign::any_supported_type;
-    use rustls_pki_types::{pem::PemObject, PrivateKeyDer};
+    use rustls_pki_types::{PrivateKeyDer, pem::PemObject};
 
     use super::*;
     use crate::{KeyKind, NewKey};

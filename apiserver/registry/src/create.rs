@@ -7,8 +7,8 @@ use keelstone_storage::{Freshness, StoredObject};
 use serde_json::Value;
 
 use crate::{
-    constants::GENERATE_NAME_TRIES_MAX, name, strategy, update::Owners, Operation, ResourceStore, WriteHook,
-    WriteRequest,
+    Operation, ResourceStore, WriteHook, WriteRequest, constants::GENERATE_NAME_TRIES_MAX, name, strategy,
+    update::Owners,
 };
 
 /// Where the labels of a new object come from.

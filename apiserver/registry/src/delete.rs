@@ -3,17 +3,17 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 use keelstone_env::fault::{self, Point};
 use keelstone_machinery::{
+    ResourceInfo,
     gvk::GroupResource,
     meta,
     status::{ApiResult, ApiStatus},
-    ResourceInfo,
 };
 use keelstone_storage::{ListPage, Outcome, Preconditions, StoredObject, Update, Verdict};
 use serde_json::Value;
 
 use crate::{
-    constants::{DELETE_COLLECTION_PAGE_OBJECTS_MAX, GRACE_PERIOD_S_MAX},
     DeleteOptions, ListParams, Operation, Propagation, ResourceStore, WriteHook, WriteRequest,
+    constants::{DELETE_COLLECTION_PAGE_OBJECTS_MAX, GRACE_PERIOD_S_MAX},
 };
 
 /// The finalizers by which the garbage collector is told what to do with the dependents.
@@ -170,11 +170,7 @@ impl Step<'_> {
 
     fn decide(&mut self, current: &Value) -> Verdict {
         self.last = None;
-        if meta::deletion_timestamp(current).is_some() {
-            self.shorten(current)
-        } else {
-            self.begin(current)
-        }
+        if meta::deletion_timestamp(current).is_some() { self.shorten(current) } else { self.begin(current) }
     }
 
     /// The client's policy, or the kind's unless an earlier one still holds.

@@ -24,7 +24,7 @@ pub use delete::Deleted;
 pub use hook::{NoHook, Operation, WriteHook};
 pub use params::{DeleteOptions, ListParams, Propagation, WriteRequest};
 pub use registry::{CustomKind, Registry};
-pub use resource::{newly_found, newly_wrong, Column, Conversion, Resource, Scale, SharedResource, WriteContext};
+pub use resource::{Column, Conversion, Resource, Scale, SharedResource, WriteContext, newly_found, newly_wrong};
 pub use selector::selector_text;
 pub use store::{ResourceStore, Written};
 pub use update::{Make, PatchRequest};

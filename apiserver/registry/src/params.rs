@@ -5,7 +5,7 @@ use keelstone_machinery::{
     gvk::GroupKind,
     status::{ApiResult, ApiStatus},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The query of a list, watch or deletecollection, as parsed from the URL and not yet checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

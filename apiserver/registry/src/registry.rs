@@ -8,7 +8,7 @@ use keelstone_env::Env;
 use keelstone_machinery::gvk::{GroupResource, GroupVersionResource};
 use keelstone_storage::{CachedStorage, Cacher, Convert, ConvertedStorage, PastState, Storage, StorageConfig};
 
-use crate::{constants::READY_POLL, versions::CustomVersions, Resource, ResourceStore, SharedResource};
+use crate::{Resource, ResourceStore, SharedResource, constants::READY_POLL, versions::CustomVersions};
 
 /// All resources that are served, by group, version and plural.
 pub struct Registry {

@@ -1,8 +1,8 @@
 use std::{collections::BTreeSet, ops::Deref, sync::Arc};
 
-use keelstone_machinery::{field::Causes, gvk::GroupResource, schema::Schema, ApiResult, ResourceInfo};
+use keelstone_machinery::{ApiResult, ResourceInfo, field::Causes, gvk::GroupResource, schema::Schema};
 use keelstone_storage::Convert;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// A column of the `Table` form (API document "Receiving resources as Tables").
 #[derive(Clone, Copy, Debug)]

@@ -8,9 +8,9 @@ use keelstone_machinery::{
     selector::LabelSelector,
     status::{ApiResult, ApiStatus},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::{selector_text, update::Owners, PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest};
+use crate::{PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest, selector_text, update::Owners};
 
 /// A patch sees this if a custom object has no replicas. With 0, a patch that omits them would scale to zero.
 const ABSENT_REPLICAS: i32 = i32::MIN;

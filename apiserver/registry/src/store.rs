@@ -3,18 +3,19 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use keelstone_env::Env;
 use keelstone_machinery::{
+    ResourceInfo,
     apply::Versions,
     codec,
     gvk::GroupResource,
     meta,
     schema::Schema,
     status::{ApiResult, ApiStatus},
-    validation, ResourceInfo,
+    validation,
 };
 use keelstone_storage::{Convert, ListPage, Storage, StoredObject, Unreadable, WatchEvents};
 use serde_json::Value;
 
-use crate::{query, ListParams, SharedResource, WriteContext, WriteRequest};
+use crate::{ListParams, SharedResource, WriteContext, WriteRequest, query};
 
 /// The objects of one resource: the generic create, read, update and delete, given its kind by a [`crate::Resource`].
 pub struct ResourceStore {

@@ -15,7 +15,7 @@ use keelstone_machinery::{
 use keelstone_storage::{Outcome, Preconditions, StoredObject, Update, Verdict};
 use serde_json::Value;
 
-use crate::{strategy, Operation, ResourceStore, WriteHook, WriteRequest, Written};
+use crate::{Operation, ResourceStore, WriteHook, WriteRequest, Written, strategy};
 
 /// Makes the new object from the current one; `None` if there is none.
 pub type Make<'a> = &'a (dyn Fn(Option<&Value>) -> ApiResult<Value> + Send + Sync);

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
-use keelstone_machinery::{meta, ApiResult};
+use keelstone_machinery::{ApiResult, meta};
 use keelstone_storage::Convert;
 use serde_json::Value;
 

@@ -125,7 +125,7 @@ mod tests {
     use crate::{EndpointSlices, EndpointsKind};
     use keelstone_machinery::field::Causes;
     use keelstone_registry::{Resource, WriteContext};
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     #[test]
     fn only_the_control_plane_publishes_loopback_addresses() {

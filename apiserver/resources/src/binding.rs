@@ -4,7 +4,7 @@ use keelstone_machinery::field::Causes;
 use keelstone_machinery::gvk::{GroupKind, GroupResource};
 use keelstone_machinery::meta;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::conditions;

@@ -5,7 +5,7 @@ use keelstone_machinery::{
     selector::LabelSelector,
     status::{ApiResult, ApiStatus, Cause, Details},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     conditions,

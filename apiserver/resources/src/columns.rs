@@ -1,8 +1,8 @@
 //! Columns and cells that several kinds share, in kubectl's forms.
 
 use keelstone_machinery::meta;
-pub use keelstone_registry::selector_text as selector;
 use keelstone_registry::Column;
+pub use keelstone_registry::selector_text as selector;
 use serde_json::Value;
 
 use crate::json::{at, entries, items, text};
@@ -108,22 +108,14 @@ pub fn human_duration(seconds: i64) -> String {
 }
 
 fn two_units(large: i64, large_unit: &str, small: i64, small_unit: &str) -> String {
-    if small == 0 {
-        format!("{large}{large_unit}")
-    } else {
-        format!("{large}{large_unit}{small}{small_unit}")
-    }
+    if small == 0 { format!("{large}{large_unit}") } else { format!("{large}{large_unit}{small}{small_unit}") }
 }
 
 /// A map of labels as `a=b,c=d`; `<none>` if empty.
 pub fn labels(object: &Value, path: &str) -> String {
     let pairs: Vec<String> =
         entries(object, path).map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or(""))).collect();
-    if pairs.is_empty() {
-        NONE.into()
-    } else {
-        pairs.join(",")
-    }
+    if pairs.is_empty() { NONE.into() } else { pairs.join(",") }
 }
 
 /// The names and the images of the containers at `path`, each joined with commas.
@@ -151,11 +143,7 @@ pub fn first_of(first: &[String], count: usize) -> String {
 
 /// An address and port, with brackets around an IPv6 address.
 pub fn host_port(address: &str, port: i64) -> String {
-    if address.contains(':') {
-        format!("[{address}]:{port}")
-    } else {
-        format!("{address}:{port}")
-    }
+    if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
 }
 
 /// The condition of this type; `Null` if the object has none.

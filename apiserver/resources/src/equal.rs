@@ -2,7 +2,7 @@
 //! selector `{}` selects everything, and no selector selects nothing. A plain field at its zero is an absent one.
 
 use keelstone_machinery::facts::{Facts, Shape, TypeFacts};
-use keelstone_machinery::{field::Causes, quantity::Quantity, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, quantity::Quantity};
 use serde_json::{Map, Value};
 
 use crate::check;

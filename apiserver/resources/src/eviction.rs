@@ -3,7 +3,7 @@
 
 use keelstone_machinery::meta;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::conditions;
 use crate::json::{at, text};

@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, validation, ResourceInfo};
-use keelstone_registry::{newly_wrong, Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use keelstone_machinery::{ResourceInfo, field::Causes, validation};
+use keelstone_registry::{Column, Resource, WriteContext, newly_wrong};
+use serde_json::{Value, json};
 
 use crate::equal;
 use crate::json::{at, set};

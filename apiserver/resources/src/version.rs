@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use keelstone_machinery::{field::Causes, meta, status::ApiResult, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, meta, status::ApiResult};
 use keelstone_registry::{Column, Conversion, Resource, WriteContext};
 use keelstone_storage::{Convert, StoredObject};
 use serde_json::Value;

@@ -14,7 +14,7 @@ use crate::{
     issuer_client::IssuerClient,
     server::StartError,
     state::State,
-    webhook::{kubeconfig, Asker, Client},
+    webhook::{Asker, Client, kubeconfig},
 };
 
 /// The settings of webhook token authentication (TokenReview).

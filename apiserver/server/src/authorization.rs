@@ -11,7 +11,7 @@ use crate::{
     files,
     server::StartError,
     state::State,
-    webhook::{kubeconfig, Asker, Client, Target},
+    webhook::{Asker, Client, Target, kubeconfig},
 };
 
 /// The contents of the files that configure authorization.

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use http::{header, HeaderName, Request, Response, StatusCode};
+use http::{HeaderName, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 use hyper_util::rt::TokioIo;
 use keelstone_env::{BoxedIo, Env, HttpClient, TlsConnector};
 use tokio::{
-    io::{copy, sink, AsyncRead, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink},
     select,
     time::{sleep, timeout},
 };
@@ -196,7 +196,7 @@ async fn pass(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin)
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{duplex, AsyncReadExt};
+    use tokio::io::{AsyncReadExt, duplex};
 
     use super::*;
 

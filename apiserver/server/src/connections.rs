@@ -19,18 +19,18 @@ use std::{
 };
 
 use keelstone_access::{
-    user::{MASTERS, NODES_GROUP},
     User,
+    user::{MASTERS, NODES_GROUP},
 };
 use keelstone_env::Identity;
 use tokio::{
-    sync::{oneshot, OwnedSemaphorePermit, Semaphore},
-    time::{timeout_at, Instant},
+    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
+    time::{Instant, timeout_at},
 };
 
 use crate::constants::{
-    ADDRESS_CONNECTIONS_MAX, CONNECTIONS_MAX, FIRST_REQUEST_TIMEOUT, MEMBER_CONNECTIONS_MAX, NEWCOMERS_MAX,
-    NEWCOMER_TIME_MIN, OTHERS_CONNECTIONS_MAX, UNAUTHENTICATED_CONNECTIONS_MAX,
+    ADDRESS_CONNECTIONS_MAX, CONNECTIONS_MAX, FIRST_REQUEST_TIMEOUT, MEMBER_CONNECTIONS_MAX, NEWCOMER_TIME_MIN,
+    NEWCOMERS_MAX, OTHERS_CONNECTIONS_MAX, UNAUTHENTICATED_CONNECTIONS_MAX,
 };
 
 /// The users that the cluster needs beside nodes and administrators.

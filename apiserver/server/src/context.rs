@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use http::{header, HeaderMap, HeaderValue, Method};
+use http::{HeaderMap, HeaderValue, Method, header};
 use keelstone_access::User;
 use keelstone_machinery::{constants::FIELD_MANAGER_BYTES_MAX, status::ApiResult};
 use keelstone_registry::{ResourceStore, WriteRequest};
@@ -10,7 +10,7 @@ use crate::{
     backend::Upgrade,
     connections::Connection,
     metrics::Labels,
-    negotiate::{negotiate, Encoding, Form, Negotiated},
+    negotiate::{Encoding, Form, Negotiated, negotiate},
     options,
     perturb::Perturbed,
     query::Query,

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use indexmap::IndexMap;
-use keelstone_machinery::{gvk, openapi::V2Part, ResourceInfo, SubresourceInfo};
-use serde_json::{json, Map, Value};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, gvk, openapi::V2Part};
+use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256, Sha512};
 
 use crate::{aggregation::group_priority, body::Body, negotiate, respond};

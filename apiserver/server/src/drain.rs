@@ -4,7 +4,7 @@
 //! `Connection: close` in an answer, and closing an idle connection races with the client's next request. Closing the
 //! listener resets the connections that wait in its backlog, so it waits until balancers send none.
 
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use tokio::{sync::watch, time::timeout};
 
 use crate::constants::{DRAIN_QUIET_TIME, DRAIN_TIME_MAX};
@@ -67,7 +67,7 @@ impl Drop for Awaited {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{sleep, Instant};
+    use tokio::time::{Instant, sleep};
 
     use super::*;
 

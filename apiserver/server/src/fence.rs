@@ -3,7 +3,7 @@
 use http::{HeaderValue, Request, Uri};
 use keelstone_access::Attributes;
 use keelstone_machinery::{
-    fence::{FencingToken, FENCED_PATH_PREFIX, FENCE_HEADER},
+    fence::{FENCE_HEADER, FENCED_PATH_PREFIX, FencingToken},
     status::{ApiResult, ApiStatus},
 };
 use keelstone_storage::Fence;

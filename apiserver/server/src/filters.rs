@@ -3,19 +3,19 @@
 use std::{panic::AssertUnwindSafe, pin::pin, sync::Arc, time::Duration};
 
 use futures::FutureExt;
-use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header};
 use hyper::upgrade::OnUpgrade;
 use keelstone_access::{
-    authn::{impersonated_user, Authenticator, CertificateDetails, Impersonation},
-    user::{ALL_UNAUTHENTICATED, ANONYMOUS},
     Attributes, User,
+    authn::{Authenticator, CertificateDetails, Impersonation, impersonated_user},
+    user::{ALL_UNAUTHENTICATED, ANONYMOUS},
 };
 use keelstone_env::{Cost, Identity};
 use keelstone_machinery::{
     cluster_header::CLUSTER_HEADER,
     codec,
     fence::FENCE_HEADER,
-    history_header::{History, HISTORY_HEADER},
+    history_header::{HISTORY_HEADER, History},
     status::{ApiResult, ApiStatus},
 };
 use keelstone_storage::{Fence, Phase, Spent};

@@ -6,9 +6,9 @@
 use std::io::{self, Write};
 
 use bytes::Bytes;
-use flate2::{write::DeflateEncoder, Compression, Crc};
-use futures::{stream, StreamExt};
-use http::{header, HeaderMap, HeaderValue, Response};
+use flate2::{Compression, Crc, write::DeflateEncoder};
+use futures::{StreamExt, stream};
+use http::{HeaderMap, HeaderValue, Response, header};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Body as _, Frame};
 use keelstone_env::Env;

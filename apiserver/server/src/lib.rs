@@ -84,7 +84,7 @@ pub mod parsers {
     pub use keelstone_machinery::percent::encode as percent_encode;
 
     pub use crate::handlers::proxy::{html, urls};
-    pub use crate::negotiate::{negotiate, Encoding, Form};
+    pub use crate::negotiate::{Encoding, Form, negotiate};
     pub use crate::query::Query;
     pub use crate::request_info::RequestInfo;
 }

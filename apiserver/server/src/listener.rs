@@ -3,7 +3,7 @@
 use std::{pin::pin, sync::Arc};
 
 use http_body_util::BodyExt;
-use hyper::{body::Incoming, service::service_fn, Request, StatusCode, Version};
+use hyper::{Request, StatusCode, Version, body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
@@ -11,7 +11,7 @@ use hyper_util::{
 use keelstone_access::authn::CertificateDetails;
 use keelstone_env::{Accepted, BoxedIo, Listener, TlsAcceptor, TlsStream, Untrusted};
 use tokio::{
-    sync::{watch, Notify},
+    sync::{Notify, watch},
     time::{sleep, timeout},
 };
 
@@ -22,7 +22,7 @@ use crate::{
         SHUTDOWN_TIMEOUT, STREAMS_PER_CONNECTION_MAX,
     },
     drain::Awaited,
-    filters::{serve, Caller},
+    filters::{Caller, serve},
     gzip, health,
     state::State,
     unread,

@@ -1,21 +1,21 @@
 use std::{
     ops::Deref,
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc,
+        atomic::{AtomicU64, Ordering},
     },
 };
 
 use async_trait::async_trait;
 use futures::FutureExt;
 use keelstone_access::{
-    authz::{BindingIndex, NodeAuthorizer},
     Listed, Lister, User,
+    authz::{BindingIndex, NodeAuthorizer},
 };
 use keelstone_machinery::{
+    ResourceInfo,
     gvk::{GroupResource, GroupVersionKind},
     status::{ApiResult, ApiStatus},
-    ResourceInfo,
 };
 use keelstone_registry::Registry;
 use keelstone_storage::{Cacher, Freshness, ListOptions, Storage, StoredObject};
@@ -69,19 +69,11 @@ impl Deref for Once {
 const MANY: [&str; 3] = ["nodes", "pods", "secrets"];
 
 fn listed(resource: &str, object: StoredObject) -> Listed {
-    if MANY.contains(&resource) {
-        Arc::new(Once(object))
-    } else {
-        Arc::new(Shared(object))
-    }
+    if MANY.contains(&resource) { Arc::new(Once(object)) } else { Arc::new(Shared(object)) }
 }
 
 fn key(namespace: &str, name: &str) -> String {
-    if namespace.is_empty() {
-        name.to_owned()
-    } else {
-        format!("{namespace}/{name}")
-    }
+    if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
 }
 
 fn prefix(namespace: Option<&str>) -> String {

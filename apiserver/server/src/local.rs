@@ -12,8 +12,8 @@ use http_body_util::Full;
 use keelstone_access::User;
 
 use crate::{
-    body::{full, Body},
-    filters::{serve, Caller},
+    body::{Body, full},
+    filters::{Caller, serve},
     state::State,
 };
 

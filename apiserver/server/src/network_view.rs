@@ -1,9 +1,9 @@
 //! Pods as network policies need them. Every worker reads all pods for that, and must not see their variables, commands or
 //! annotations. A role grants this view as the subresource `pods/network`, which no path serves.
 
-use keelstone_access::{authz::Decision, Attributes};
+use keelstone_access::{Attributes, authz::Decision};
 use keelstone_storage::{StoredObject, WatchEvent};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::state::State;
 

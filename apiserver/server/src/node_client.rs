@@ -2,9 +2,9 @@
 
 use std::{io, path::PathBuf, sync::Arc};
 
-use http::{header, Request, Response};
+use http::{Request, Response, header};
 use http_body_util::BodyExt;
-use keelstone_env::{following_connector, ClientTls, Env, TlsConnector, TlsFiles};
+use keelstone_env::{ClientTls, Env, TlsConnector, TlsFiles, following_connector};
 use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},

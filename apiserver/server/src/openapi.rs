@@ -4,7 +4,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use keelstone_machinery::openapi::{self, Described, V2Part};
 use sha2::{Digest, Sha512};
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use http::{header, Method, Response, StatusCode};
+use http::{Method, Response, StatusCode, header};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{body::Body, context::Context, documents::Documents, health, metrics, respond, state::State, zpages};
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use keelstone_access::admission::{matching, Request};
+use keelstone_access::admission::{Request, matching};
 use keelstone_env::Env;
 use keelstone_machinery::status::ApiResult;
 use keelstone_registry::{Registry, ResourceStore};

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use keelstone_machinery::{codec, status::ApiStatus};
@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use crate::{
     body::{self, Body},
-    constants::{WARNINGS_MAX, WARNING_BYTES_MAX, WARNING_CHARS_CUT},
+    constants::{WARNING_BYTES_MAX, WARNING_CHARS_CUT, WARNINGS_MAX},
     list_body::ListBody,
-    negotiate::{Encoding, ACCEPTED},
+    negotiate::{ACCEPTED, Encoding},
 };
 
 pub const JSON: HeaderValue = HeaderValue::from_static("application/json");

@@ -2,19 +2,19 @@ use std::{
     collections::BTreeMap,
     io,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
     },
 };
 
 use futures::future::BoxFuture;
 use keelstone_access::{
+    Lister, User,
     admission::{Admission, OptionalPlugins},
     authn::{Authenticator, AuthnConfig, StaticTokens, TokenKeys},
     authz::{Authorizer, Rbac},
-    Lister, User,
 };
-use keelstone_env::{following_acceptor, Env, Listener};
+use keelstone_env::{Env, Listener, following_acceptor};
 use keelstone_registry::{Registry, Resource};
 use keelstone_storage::Cacher;
 use keelstone_store_client::EtcdKv;
@@ -46,7 +46,7 @@ use crate::{
     required_caches::RequiredCaches,
     state::State,
     usage,
-    webhook::{kubeconfig, Client, Webhooks},
+    webhook::{Client, Webhooks, kubeconfig},
 };
 
 /// Why an API server cannot be started.

@@ -1,16 +1,16 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
     },
 };
 
 use keelstone_access::{
+    Lister,
     admission::Admission,
     authn::Authenticator,
     authz::{Authorizer, Rbac},
-    Lister,
 };
 use keelstone_env::{Env, TlsConnector};
 use keelstone_registry::Registry;

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use keelstone_machinery::{
-    meta,
+    ResourceInfo, meta,
     status::{ApiResult, ApiStatus},
-    ResourceInfo,
 };
 use keelstone_registry::Resource;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 const META_V1: &str = "meta.k8s.io/v1";
 

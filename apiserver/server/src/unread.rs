@@ -4,7 +4,7 @@
 use std::{
     pin::Pin,
     sync::Arc,
-    task::{ready, Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
 use keelstone_env::Env;
 use tokio::{
-    sync::{oneshot, Notify},
+    sync::{Notify, oneshot},
     time::timeout,
 };
 

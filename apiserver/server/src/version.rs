@@ -1,7 +1,7 @@
 //! The version that `/version` and the metric `kubernetes_build_info` report.
 
 use keelstone_metrics::Scrape;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::constants::{GIT_VERSION, VERSION_MAJOR, VERSION_MINOR};
 

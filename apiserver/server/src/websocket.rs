@@ -2,29 +2,29 @@
 
 use std::sync::Arc;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use keelstone_env::Io;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use tokio::{select, time::timeout};
 use tokio_tungstenite::{
+    WebSocketStream,
     tungstenite::{
+        Message, Utf8Bytes,
         handshake::derive_accept_key,
         protocol::{Role, WebSocketConfig},
-        Message, Utf8Bytes,
     },
-    WebSocketStream,
 };
 
 use crate::{
     backend::stopped,
     body::{self, Body},
     constants::{LAST_WORDS_TIMEOUT, SOCKET_MESSAGE_BYTES_MAX},
-    context::{text_of, Context},
+    context::{Context, text_of},
     state::State,
 };
 

@@ -7,7 +7,7 @@ use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     body::Body,

@@ -7,19 +7,19 @@ use std::{
 use bytes::Bytes;
 use futures::StreamExt;
 use keelstone_env::{Backoff, Cost, Env};
-use keelstone_etcd_api::{mvccpb::KeyValue, pb, ApiError};
+use keelstone_etcd_api::{ApiError, mvccpb::KeyValue, pb};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
-use tokio::time::{timeout_at, Instant};
+use tokio::time::{Instant, timeout_at};
 
 use crate::{
+    Encryption, Freshness, Phase,
     constants::{
         ATTEMPT_SLACKS, ATTEMPT_TIMEOUT, OPERATION_SLACKS, OPERATION_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MIN, ROOT,
         SETTLE_STEPS_MAX,
     },
-    error::{is_transient, StoreError},
+    error::{StoreError, is_transient},
     fence::Fence,
     lease_pool::LeasePool,
-    Encryption, Freshness, Phase,
 };
 
 const RETRY_BACKOFF: Backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE);

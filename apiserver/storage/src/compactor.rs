@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keelstone_env::Env;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_store_client::{EtcdKv, KvError};
 
 use crate::{access::revision_of, constants::COMPACTION_INTERVAL};

@@ -9,8 +9,8 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use crate::{
-    change::Change, constants::ROOT, encryption::Keys, envelope, object::Stale, selection::Selectable, StoredObject,
-    Unreadable,
+    StoredObject, Unreadable, change::Change, constants::ROOT, encryption::Keys, envelope, object::Stale,
+    selection::Selectable,
 };
 
 /// Applied to every object that is read: fills the defaults of fields that are newer than the object.

@@ -1,4 +1,4 @@
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde::{Deserialize, Serialize};
 

@@ -10,9 +10,9 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use crate::{
-    change::Change, constants::CONVERTED_AT_ONCE_OBJECTS_MAX, Freshness, ListOptions, ListPage, Outcome, Preconditions,
-    Predicate, Storage, StorageConfig, StoredObject, Unreadable, Update, Verdict, WatchEvent, WatchEvents,
-    WatchOptions,
+    Freshness, ListOptions, ListPage, Outcome, Preconditions, Predicate, Storage, StorageConfig, StoredObject,
+    Unreadable, Update, Verdict, WatchEvent, WatchEvents, WatchOptions, change::Change,
+    constants::CONVERTED_AT_ONCE_OBJECTS_MAX,
 };
 
 /// Brings objects of one kind from any of its versions to another.

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use keelstone_env::{Cost, Random};
 use keelstone_machinery::{constants::BODY_DEPTH_MAX, meta, readable};
 use serde::Deserialize;
-use serde_json::{value::RawValue, Map, Value};
+use serde_json::{Map, Value, value::RawValue};
 
 use crate::{
     constants::OBJECT_BYTES_USUAL,
-    encryption::{key_name, split_kms, Keys},
+    encryption::{Keys, key_name, split_kms},
 };
 
 const MAGIC: &[u8] = b"kso";

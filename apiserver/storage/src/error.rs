@@ -57,9 +57,9 @@ impl StoreError {
     pub fn to_status(&self) -> ApiStatus {
         match self {
             Self::Refused(ApiError::RequestTooLarge) => ApiStatus::too_large("the object is too large for the store"),
-            Self::Refused(ApiError::NoSpace) => {
-                ApiStatus::service_unavailable("the store has no space: its quota is exceeded, or a master's disk is full; `keelstone status` says which")
-            }
+            Self::Refused(ApiError::NoSpace) => ApiStatus::service_unavailable(
+                "the store has no space: its quota is exceeded, or a master's disk is full; `keelstone status` says which",
+            ),
             Self::Refused(error) => ApiStatus::internal(error.text()),
             Self::Fenced(_) => ApiStatus::new(409, FENCED_REASON, self.to_string()),
             Self::Kms(why) => ApiStatus::service_unavailable(why.clone()),

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use keelstone_etcd_api::{mvccpb::KeyValue, pb, ApiError};
+use keelstone_etcd_api::{ApiError, mvccpb::KeyValue, pb};
 use keelstone_machinery::{
     constants::BODY_DEPTH_MAX,
     gvk::GroupResource,
@@ -12,14 +12,14 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use crate::{
-    access::{revision_of, CasOutcome, Change as Write, Deadline, StoreAccess},
-    constants::{OBJECT_BYTES_MAX, READ_DEPTH_MAX, UNDECRYPTABLE_OBJECTS_MAX, UPDATE_TRIES_MAX},
-    envelope,
-    error::{compacted_list, too_large_resource_version, StoreError},
-    etcd_list, etcd_watch,
-    own_writes::{OwnWrite, OwnWrites},
     Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StorageConfig, StoredObject, Update, Verdict,
     WatchEvents, WatchOptions,
+    access::{CasOutcome, Change as Write, Deadline, StoreAccess, revision_of},
+    constants::{OBJECT_BYTES_MAX, READ_DEPTH_MAX, UNDECRYPTABLE_OBJECTS_MAX, UPDATE_TRIES_MAX},
+    envelope,
+    error::{StoreError, compacted_list, too_large_resource_version},
+    etcd_list, etcd_watch,
+    own_writes::{OwnWrite, OwnWrites},
 };
 
 /// Storage without a watch cache: every call goes to the store.

@@ -1,15 +1,16 @@
 use bytes::Bytes;
 use keelstone_env::fault::{self, Point};
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 
 use crate::{
-    access::{prefix_end, revision_of, Deadline},
+    EtcdStorage, Freshness, ListOptions, ListPage, Unreadable,
+    access::{Deadline, prefix_end, revision_of},
     constants::RANGE_PAGE_KEYS_MAX,
     continue_token::ContinueToken,
-    error::{too_large_resource_version, StoreError},
+    error::{StoreError, too_large_resource_version},
     etcd::range_error,
-    unreadable, EtcdStorage, Freshness, ListOptions, ListPage, Unreadable,
+    unreadable,
 };
 
 /// Lists one page, which leaves out at most `undecryptable_max` objects that may be intact.

@@ -5,15 +5,15 @@ use futures::StreamExt;
 use keelstone_etcd_api::{mvccpb, pb};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use keelstone_store_client::WatchStream;
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
 use crate::{
+    EtcdStorage, Freshness, ListOptions, Predicate, StorageConfig, StoredObject, WatchEvent, WatchEvents, WatchOptions,
+    WatchStart,
     access::{prefix_end, revision_of},
     constants::{BOOKMARK_INTERVAL, REPLAY_SKIPPED_CHANGES_MAX},
     error::too_old_resource_version,
     etcd_list::list_checked,
-    EtcdStorage, Freshness, ListOptions, Predicate, StorageConfig, StoredObject, WatchEvent, WatchEvents, WatchOptions,
-    WatchStart,
 };
 
 /// How a watch begins: the state to show first, and the revision after which changes follow.

@@ -13,13 +13,13 @@ use keelstone_env::{
 };
 use keelstone_etcd_api::pb;
 use keelstone_machinery::{
-    fence::{FencingToken, FENCE_ANNOTATION},
+    fence::{FENCE_ANNOTATION, FencingToken},
     meta,
     status::ApiResult,
 };
 use serde_json::Value;
 
-use crate::{access::has_revision, error::StoreError, Freshness, Storage, StorageConfig};
+use crate::{Freshness, Storage, StorageConfig, access::has_revision, error::StoreError};
 
 tokio::task_local! {
     static FENCE: Option<Arc<Fence>>;

@@ -36,11 +36,11 @@ mod untyped;
 
 pub use access::StoreAccess;
 pub use cache::{CacheHealth, CachedStorage, Cacher, Observe};
-pub use compactor::{compact_forever, Compactor};
+pub use compactor::{Compactor, compact_forever};
 pub use config::{Decorate, StorageConfig};
 pub use converted::{Convert, ConvertedStorage};
 pub use encryption::{Encryption, Keys, WriteKeys};
-pub use envelope::{decode as decode_stored, EnvelopeError};
+pub use envelope::{EnvelopeError, decode as decode_stored};
 pub use error::{too_large_resource_version, too_old_resource_version};
 pub use etcd::EtcdStorage;
 pub use fence::Fence;
@@ -52,7 +52,7 @@ pub use storage::{
     WatchOptions, WatchStart,
 };
 pub use trace::{Phase, PhaseTimer, Spent};
-pub use unreadable::{Unreadable, UNSAFE_DELETE_OPTION};
+pub use unreadable::{UNSAFE_DELETE_OPTION, Unreadable};
 pub use untyped::TypeFields;
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.

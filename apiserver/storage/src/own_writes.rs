@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::{constants::OWN_WRITES_BYTES_MAX, StorageConfig, StoredObject};
+use crate::{StorageConfig, StoredObject, constants::OWN_WRITES_BYTES_MAX};
 
 /// An object that was sent to the store.
 pub struct OwnWrite {

@@ -13,9 +13,9 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use crate::{
-    access::prefix_end, constants::PAST_PAGE_KEYS_MAX, continue_token::ContinueToken, Encryption, Freshness,
-    ListOptions, ListPage, Outcome, Preconditions, Predicate, Storage, StorageConfig, StoredObject, TypeFields, Update,
-    WatchEvent, WatchEvents, WatchOptions, WatchStart,
+    Encryption, Freshness, ListOptions, ListPage, Outcome, Preconditions, Predicate, Storage, StorageConfig,
+    StoredObject, TypeFields, Update, WatchEvent, WatchEvents, WatchOptions, WatchStart, access::prefix_end,
+    constants::PAST_PAGE_KEYS_MAX, continue_token::ContinueToken,
 };
 
 /// The store's keys at one revision.

@@ -9,8 +9,9 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use keelstone_etcd_api::{
-    mvccpb::{event::EventType, Event, KeyValue},
-    pb, ApiError,
+    ApiError,
+    mvccpb::{Event, KeyValue, event::EventType},
+    pb,
 };
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::sync::mpsc;

@@ -37,7 +37,9 @@ impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, error, .. } = self;
         let when = match self.may_be_intact {
-            true => "the object may be intact: put its key back into --encryption-provider-config, or run the release that wrote it; only if that is impossible, ",
+            true => {
+                "the object may be intact: put its key back into --encryption-provider-config, or run the release that wrote it; only if that is impossible, "
+            }
             false => "",
         };
         write!(f, "unable to read {path}: {error}; {when}an administrator deletes it with: ")?;

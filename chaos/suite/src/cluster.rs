@@ -12,7 +12,7 @@ use crate::{
     constants::UP_MAX,
     failure::{Failure, Outcome},
     kubeconfig::{Access, Kubeconfig},
-    kubectl::{run, Said},
+    kubectl::{Said, run},
 };
 
 #[derive(Clone)]

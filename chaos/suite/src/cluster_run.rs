@@ -4,14 +4,14 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use keelstone_chaos_bed::isolation;
-use keelstone_chaos_cluster::{nemeses, workloads, Api, Timings, WholeTarget};
+use keelstone_chaos_cluster::{Api, Timings, WholeTarget, nemeses, workloads};
 use keelstone_chaos_store::{self as chaos, nemeses::named as chosen, workloads::named};
 
 use crate::{
     commands::keelstone,
     failure::{Failure, Outcome},
     fault_flags::FaultArguments,
-    store_run::{recorded, Work},
+    store_run::{Work, recorded},
 };
 
 const MASTERS_MAX: usize = 5;

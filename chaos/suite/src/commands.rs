@@ -251,7 +251,9 @@ async fn demo(cluster: Cluster) -> Outcome<()> {
     let mut story = Story::new(cluster, Length::Full)?;
     until_interrupted(story.tell()).await?;
     story.report.show_times();
-    println!("They include the starts of `keelstone kill` and kubectl. `make bench-failover` measures with an optimised build.");
+    println!(
+        "They include the starts of `keelstone kill` and kubectl. `make bench-failover` measures with an optimised build."
+    );
     println!("\nEvery step held.");
     Ok(())
 }

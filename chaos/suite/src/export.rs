@@ -6,7 +6,7 @@ use clap::Args;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_cluster as cluster;
 use keelstone_chaos_store::{history_file, planted::PLANTS, record};
-use keelstone_checkers::{export, History};
+use keelstone_checkers::{History, export};
 
 #[derive(Args)]
 pub struct Arguments {

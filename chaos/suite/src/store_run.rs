@@ -10,11 +10,11 @@ use std::{
 };
 
 use clap::Args;
-use keelstone_chaos_bed::{interrupt::until_interrupted, isolation, Bed, BedOptions};
+use keelstone_chaos_bed::{Bed, BedOptions, interrupt::until_interrupted, isolation};
 use keelstone_chaos_cluster as cluster;
-use keelstone_chaos_report::{page, About, Extra};
+use keelstone_chaos_report::{About, Extra, page};
 use keelstone_chaos_store::{
-    self as chaos, figures, history_file, judge, nemeses, record, summary::Summary, target, workloads, Verdict,
+    self as chaos, Verdict, figures, history_file, judge, nemeses, record, summary::Summary, target, workloads,
 };
 
 use crate::{

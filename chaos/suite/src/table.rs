@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::Args;
-use keelstone_chaos_store::summary::{table, Summary};
+use keelstone_chaos_store::summary::{Summary, table};
 
 use crate::failure::{Failure, Outcome};
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use keelstone_chaos_bed::isolation::{self, WORK_ROOT};
-use keelstone_e2e::guide::{Page, COMMANDS};
+use keelstone_e2e::guide::{COMMANDS, Page};
 
 const PAGE: &str = include_str!("../../../docs/getting-started/tutorial.md");
 /// The file that the page tells its reader to open.

@@ -4,17 +4,17 @@ use std::{
     future::Future,
     io,
     pin::pin,
-    sync::{atomic::Ordering, Arc},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use keelstone_env::TlsConnector;
-use keelstone_probe::{exchange, open, split, Answer, Connection};
+use keelstone_probe::{Answer, Connection, exchange, open, split};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    health::{Contact, Health, Monitor},
     Masters,
+    health::{Contact, Health, Monitor},
 };
 
 const CHECK_INTERVAL_MS: u64 = 200;

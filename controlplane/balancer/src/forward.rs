@@ -8,14 +8,14 @@ use std::{io, sync::Arc, time::Duration};
 
 use keelstone_env::BoxedIo;
 use tokio::{
-    io::{copy_bidirectional, AsyncReadExt, AsyncWriteExt},
+    io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional},
     time::{sleep, timeout_at},
 };
 
 use super::{
-    check::CHECK_INTERVAL,
-    health::{is_outlived, order, Health, Healths},
     Masters,
+    check::CHECK_INTERVAL,
+    health::{Health, Healths, is_outlived, order},
 };
 
 /// What a client may send before the first answer; more waits in its socket. A TLS record has 16 KiB at most.

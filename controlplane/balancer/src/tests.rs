@@ -5,8 +5,8 @@ use std::sync::Mutex;
 use async_trait::async_trait;
 use keelstone_env::{Listener, TlsConnector, TlsStream};
 use tokio::{
-    io::{duplex, AsyncReadExt, AsyncWriteExt, DuplexStream},
-    time::{sleep, Instant},
+    io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex},
+    time::{Instant, sleep},
 };
 
 use super::*;

@@ -26,11 +26,7 @@ impl<E: Error + 'static> From<E> for Failure {
             }
             source = cause.source();
         }
-        if is_usage(&error) {
-            Self::Usage(text)
-        } else {
-            Self::Failed(text)
-        }
+        if is_usage(&error) { Self::Usage(text) } else { Self::Failed(text) }
     }
 }
 

@@ -13,7 +13,7 @@ use keelstone_machinery::{
     kubeconfig::{Config, Entry},
     percent,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::host::CONFIG_DIR;
 

@@ -2,7 +2,7 @@
 
 use std::{io::Write, sync::LazyLock};
 
-use keelstone_apiserver::{constants::GIT_VERSION, BuildInfo};
+use keelstone_apiserver::{BuildInfo, constants::GIT_VERSION};
 
 use crate::failure::Failure;
 

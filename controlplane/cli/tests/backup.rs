@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use common::{fails, free_address, ok, run, Running, TIME_MAX};
+use common::{Running, TIME_MAX, fails, free_address, ok, run};
 use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};

@@ -5,9 +5,9 @@ mod common;
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
-use common::{eventually, Running, KEELSTONE};
+use common::{KEELSTONE, Running, eventually};
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 
@@ -135,9 +135,11 @@ fn a_fault_is_replayed_and_reported() {
     let (code, said) = replay(folder.path(), "kill", 0);
     assert!(code == Some(1) && said.contains("timed out"), "{said}");
     for report in ["report.html", "junit.xml"] {
-        assert!(fs::read_to_string(folder.path().join("keelstone-test-results").join(report))
-            .unwrap()
-            .contains("timed out"));
+        assert!(
+            fs::read_to_string(folder.path().join("keelstone-test-results").join(report))
+                .unwrap()
+                .contains("timed out")
+        );
     }
     let page = page(folder.path());
     let first = page.lines().find(|line| line.contains("id=first-1")).expect(&page);

@@ -1,9 +1,9 @@
 //! ConfigMaps as registers: the requests of their calls, and what a response says about a call's outcome.
 
 use http::Method;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::{line::Class, Call, Outcome};
+use crate::{Call, Outcome, line::Class};
 
 /// The outcome of a request.
 #[derive(Debug)]

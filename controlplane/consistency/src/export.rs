@@ -5,9 +5,9 @@
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::{linearizability, Call, History, Operation, Outcome};
+use crate::{Call, History, Operation, Outcome, linearizability};
 
 struct Register<'a> {
     operation: &'a Operation,

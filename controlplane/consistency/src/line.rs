@@ -1,6 +1,6 @@
 //! One entry of a run's record.
 
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 /// How an operation ended.

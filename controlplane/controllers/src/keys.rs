@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf};
 
 use keelstone_access::authn::TokenKeys;
-use keelstone_env::{follow_files, unusable_file, Env, FileContents};
+use keelstone_env::{Env, FileContents, follow_files, unusable_file};
 use keelstone_pki::Authority;
 use tokio::sync::watch;
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{header, request::Parts, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, Full};
 use keelstone_client::Body;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use crate::{files, Cluster};
+use crate::{Cluster, files};
 
 /// A header of its own makes a browser ask first before it lets another site send it, and that is never allowed.
 const SECRET_HEADER: &str = "x-keelstone-secret";

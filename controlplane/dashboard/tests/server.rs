@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use http::Response;
 use http_body_util::{BodyExt, Full};
 use keelstone_client::Body;
-use keelstone_dashboard::{Cluster, Dashboard, CONNECTIONS_MAX};
+use keelstone_dashboard::{CONNECTIONS_MAX, Cluster, Dashboard};
 use keelstone_env::{BoxedIo, Env};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Notes its requests, and answers with a page as a hostile pod might.

@@ -3,7 +3,7 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
-use http::{header, Method, Request};
+use http::{Method, Request, header};
 use http_body_util::Full;
 use keelstone_consistency::config_maps::Sent;
 use keelstone_env::{Env, HttpClient, TlsConnector};

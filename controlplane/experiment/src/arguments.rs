@@ -4,8 +4,8 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use keelstone_local::{
-    fault::{delay_ms, FaultKind},
     DEFAULT_DIR,
+    fault::{FaultKind, delay_ms},
 };
 use keelstone_status::shell_word;
 

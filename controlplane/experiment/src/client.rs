@@ -4,10 +4,10 @@ use std::cell::RefCell;
 
 use http::Method;
 use keelstone_consistency::{
-    config_maps::{compare_and_set, object, outcome, read_path, Sent},
     Call, Operation, RegisterClient,
+    config_maps::{Sent, compare_and_set, object, outcome, read_path},
 };
-use rand::{rngs::SmallRng, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 
 use crate::{
     api::Connection,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::Method;
 use keelstone_env::Env;
 use keelstone_local::fault::{FaultKind, RunningCluster};
-use rand::{rngs::SmallRng, seq::IndexedRandom, SeedableRng};
+use rand::{SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use tokio::time::sleep;
 
 use crate::{

@@ -6,11 +6,11 @@ use std::{
 };
 
 use keelstone_consistency::{
-    line::{Class, Line, NEMESIS, SUITE},
     Call, Operation, Outcome,
+    line::{Class, Line, NEMESIS, SUITE},
 };
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{sync::watch, time::Instant};
 
 use crate::constants::{OPERATIONS_MAX, OPERATIONS_PER_KEYS_MAX, UNKNOWN_PER_KEYS_MAX};

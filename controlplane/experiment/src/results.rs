@@ -3,19 +3,18 @@
 use std::io;
 
 use keelstone_consistency::{
-    export,
+    History, Outcome, export,
     line::Line,
     linearizability,
-    report::{page, About, Extra},
+    report::{About, Extra, page},
     verdict::{Check, Verdict},
-    History, Outcome,
 };
 use keelstone_env::Env;
 use keelstone_status::shell_word;
 
 use crate::{
     arguments::ExperimentArguments,
-    record::{Record, CHECK},
+    record::{CHECK, Record},
     stale,
 };
 

@@ -7,14 +7,14 @@ use http::Method;
 use keelstone_consistency::config_maps::Sent;
 use keelstone_env::Env;
 use keelstone_local::fault::RunningCluster;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     api::Master,
     arguments::ExperimentArguments,
     client::Client,
     constants::PROGRESS_INTERVAL,
-    faults::{check_served, Faults},
+    faults::{Faults, check_served},
     record::Record,
     results::Results,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keelstone_consistency::{report::Extra, Call, Operation, Outcome};
+use keelstone_consistency::{Call, Operation, Outcome, report::Extra};
 
 use crate::{constants::STALE_READS_SHOWN_MAX, record::Served};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{hash, pki::Pki, plan::Plan, Error, Role};
+use crate::{Error, Role, hash, pki::Pki, plan::Plan};
 
 /// The file of a machine's [`ClusterConfig`], among its keys.
 const FILE: &str = "config.json";

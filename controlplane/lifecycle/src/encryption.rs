@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_apiserver::Encryption;
-use keelstone_env::{bug::LifecycleBug, Random};
+use keelstone_env::{Random, bug::LifecycleBug};
 use keelstone_machinery::codec;
 use serde_json::Value;
 
-use crate::{record::Record, Error};
+use crate::{Error, record::Record};
 
 /// The record forgets the oldest of the earlier files beyond this size: after about 200 rotations of one key.
 pub(crate) const EARLIER_BYTES_MAX: usize = 64 << 10;

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use keelstone_engine::Engine;
 use keelstone_env::Env;
 
-use crate::{record::Settings, Error, Identity, Role};
+use crate::{Error, Identity, Role, record::Settings};
 
 /// The machine on which a command runs: its addresses and its services. Its files are reached through [`Host::env`].
 #[async_trait(?Send)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{new_secret, pki::Pki, plan::Machine, Error, Role};
+use crate::{Error, Role, new_secret, pki::Pki, plan::Machine};
 
 /// The file of a machine's identity, among its keys.
 pub(crate) const FILE: &str = "machine.json";

@@ -7,14 +7,14 @@ use std::{
     time::Duration,
 };
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_client::{ChangingTransport, Client, ClusterPin, TcpOptions};
-use keelstone_env::{follow_files, text, unusable_file, ClientTls, Env, TlsFiles};
+use keelstone_env::{ClientTls, Env, TlsFiles, follow_files, text, unusable_file};
 use keelstone_machinery::{
     codec,
     kubeconfig::{Config, Entry},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::sync::watch;
 
 /// With a time-out factor of 1 a client leaves a master without a quorum within 5 s; an agent does within two

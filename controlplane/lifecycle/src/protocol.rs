@@ -7,18 +7,19 @@ use std::{
 };
 
 use keelstone_env::{BoxedIo, ClientTls, Env};
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     time::timeout,
 };
 
 use crate::{
+    Error, Identity, JOIN_PORT,
     config::ClusterConfig,
     hash,
-    pki::{subjects::MASTERS_GROUP, Authority},
-    record::{Record, Settings, RECORD_BYTES_MAX},
-    refuse, Error, Identity, JOIN_PORT,
+    pki::{Authority, subjects::MASTERS_GROUP},
+    record::{RECORD_BYTES_MAX, Record, Settings},
+    refuse,
 };
 
 pub const CALL_BYTES_MAX: usize = 16 << 10;

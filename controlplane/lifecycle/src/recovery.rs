@@ -9,12 +9,13 @@ use keelstone_env::Env;
 use keelstone_offsite::TrialCheck;
 
 use crate::{
+    Error,
     pki::Pki,
     record::{
-        store::{Seal, RECORD, STORE_KEY},
         Record,
+        store::{RECORD, STORE_KEY, Seal},
     },
-    refuse, Error,
+    refuse,
 };
 
 /// How many objects an error names.

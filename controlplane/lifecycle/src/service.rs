@@ -15,18 +15,18 @@ use keelstone_env::{BoxedIo, Env, Listener, TlsAcceptor};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::{
-    sync::{watch, Semaphore},
+    sync::{Semaphore, watch},
     time::{sleep, timeout},
 };
 
 use crate::{
+    Error, Identity, RETRY_PAUSE, Role,
     config::{ClusterConfig, RELEASE},
     pki::Authority,
-    protocol::{self, Call, Running, Sync, Update, View, Welcome, CALL_BYTES_MAX, CONNECT_TIME_MAX, HOLD_TIME_MAX},
-    record::{store::RecordStore, Caller, Record},
+    protocol::{self, CALL_BYTES_MAX, CONNECT_TIME_MAX, Call, HOLD_TIME_MAX, Running, Sync, Update, View, Welcome},
+    record::{Caller, Record, store::RecordStore},
     refuse,
     tunnel::Tunnels,
-    Error, Identity, Role, RETRY_PAUSE,
 };
 
 /// More than the record has room for workers. Further connections wait to be accepted.

@@ -5,23 +5,23 @@ use std::{
     net::{IpAddr, SocketAddr},
     path::Path,
     sync::{
-        atomic::{AtomicU64, Ordering::Relaxed},
         Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
-use keelstone_env::{bug::LifecycleBug, Env};
+use keelstone_env::{Env, bug::LifecycleBug};
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
+    Error, FAILURES_PER_WARNING, FOLLOW_TIME, Identity, RETRY_PAUSE, Role,
     config::ClusterConfig,
     kubeconfig, new_secret,
-    pki::{subjects, Pki, Subject},
+    pki::{Pki, Subject, subjects},
     plan::API_PORT,
     protocol::{self, Call, Sync, Update, View},
     record::{Issued, Settings},
     tunnel::keep_tunnels,
-    Error, Identity, Role, FAILURES_PER_WARNING, FOLLOW_TIME, RETRY_PAUSE,
 };
 
 /// The file of the worker's [`View`].

@@ -6,14 +6,14 @@ use std::{
 use clap::Args;
 use keelstone_agent::containerd;
 use keelstone_apiserver::perturb;
-use keelstone_env::{private, text, Env};
+use keelstone_env::{Env, private, text};
 use keelstone_lifecycle::{pki::Pki, plan::MASTERS_MAX};
 use keelstone_status::shell_word;
 use nix::{sys::signal::Signal, unistd::geteuid};
 
 use super::{
     changes,
-    cluster::{containerd_name, ingress_name, Cluster},
+    cluster::{Cluster, containerd_name, ingress_name},
     fault, known,
     network::{self, Network},
     ports,

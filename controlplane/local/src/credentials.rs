@@ -7,7 +7,7 @@ use keelstone_lifecycle::{
     pki::subjects::{self, ingress_file, services_file},
 };
 
-use crate::{cluster::Cluster, Error};
+use crate::{Error, cluster::Cluster};
 
 impl Cluster {
     pub fn make_certificates(&self) -> Result<(), Error> {

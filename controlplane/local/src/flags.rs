@@ -4,7 +4,7 @@ use keelstone_agent::containerd;
 use keelstone_lifecycle::pki::subjects::{ingress_file, services_file};
 
 use super::{
-    cluster::{containerd_of, Cluster},
+    cluster::{Cluster, containerd_of},
     fault::MASTER_FLAG,
     ipv6,
     spec::{MasterSpec, WorkerSpec},

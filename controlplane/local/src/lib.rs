@@ -20,10 +20,10 @@ mod ready;
 mod rootless;
 mod spec;
 
-pub use commands::{down, has_cluster, kill, status, up, ClusterArguments, KillArguments, UpArguments, DEFAULT_DIR};
-pub use delete::{delete, DeleteArguments};
+pub use commands::{ClusterArguments, DEFAULT_DIR, KillArguments, UpArguments, down, has_cluster, kill, status, up};
+pub use delete::{DeleteArguments, delete};
 pub use error::Error;
 pub use known::list;
-pub use load::{load, LoadArguments};
-pub use logs::{logs, LogsArguments};
-pub use rootless::{enter, forward, shell, ShellArguments};
+pub use load::{LoadArguments, load};
+pub use logs::{LogsArguments, logs};
+pub use rootless::{ShellArguments, enter, forward, shell};

@@ -14,7 +14,7 @@ use keelstone_agent::containerd;
 
 use super::{
     cluster::{containerd_name, containerd_of},
-    commands::{existing, ClusterArguments},
+    commands::{ClusterArguments, existing},
     rootless,
 };
 use crate::Error;

@@ -4,7 +4,7 @@ use std::{os::unix::process::CommandExt, process::Command};
 
 use clap::Args;
 
-use super::commands::{existing, ClusterArguments};
+use super::commands::{ClusterArguments, existing};
 use crate::Error;
 
 #[derive(Args)]

@@ -12,7 +12,7 @@ use std::{
 
 use keelstone_env::private;
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use serde::{Deserialize, Serialize};

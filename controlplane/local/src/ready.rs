@@ -124,7 +124,9 @@ impl Cluster {
         println!("\n{}", how_to_get_kubectl(&path, &provided));
         let [kubeconfig, program, dir] =
             [&self.kubeconfig_path(), &self.program, &self.dir].map(|path| shell_word(&path.to_string_lossy()));
-        println!("  export KUBECONFIG={kubeconfig}\n  kubectl get nodes\n  {program} dashboard\n  {program} logs --dir {dir}");
+        println!(
+            "  export KUBECONFIG={kubeconfig}\n  kubectl get nodes\n  {program} dashboard\n  {program} logs --dir {dir}"
+        );
     }
 }
 

@@ -13,7 +13,7 @@ use keelstone_lifecycle::config::POD_PIDS_DEFAULT;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    network::{node_address, Network},
+    network::{Network, node_address},
     ports,
 };
 

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use futures::future::{BoxFuture, Shared};
 use keelstone_client::{CancellationToken, Client, FailureDetector, LeaderConfig, LeaderElector};
 use keelstone_raft::RaftNode;
-use keelstone_runtime::{run_elected, LeaderContext, Parts, SharedInformers, Standby};
+use keelstone_runtime::{LeaderContext, Parts, SharedInformers, Standby, run_elected};
 use keelstone_store_server::StoreGauges;
 use tokio::{task::JoinHandle, time::timeout};
 

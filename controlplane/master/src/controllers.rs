@@ -7,7 +7,7 @@ use http_body_util::Full;
 use keelstone_access::User;
 use keelstone_apiserver::RunningApiServer;
 use keelstone_client::{Client, InProcess};
-use keelstone_controllers::{manifests, run_selected, ControllersConfig, Keys, Selection};
+use keelstone_controllers::{ControllersConfig, Keys, Selection, manifests, run_selected};
 use keelstone_env::Env;
 use keelstone_runtime::{LeaderContext, SharedInformers};
 use tokio::sync::watch;

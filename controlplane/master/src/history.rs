@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use keelstone_apiserver::{Archive, KeyFilter, PastState, StoredChanges};
 use keelstone_backup::{
-    archive::{History, KeyChange},
     BackupError,
+    archive::{History, KeyChange},
 };
 use keelstone_env::Env;
 use keelstone_etcd_api::mvccpb::KeyValue;

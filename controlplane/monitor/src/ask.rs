@@ -2,13 +2,13 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{stream::FuturesUnordered, StreamExt};
-use http::{header, Request, Response, StatusCode};
+use futures::{StreamExt, stream::FuturesUnordered};
+use http::{Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use keelstone_client::{Body, TcpTransport, Transport};
 use keelstone_status::{ClusterStatus, Health};
 use serde_json::Value;
-use tokio::time::{timeout_at, Instant};
+use tokio::time::{Instant, timeout_at};
 
 use crate::constants::{ANSWER_BYTES_MAX, ASK_TIME_MAX, BETTER_VIEW_TIME, FIRST_VIEW_TIME_MAX, VIEW_TIME_MAX};
 

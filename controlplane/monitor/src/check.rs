@@ -4,8 +4,8 @@ use std::{future::Future, time::Duration};
 
 use keelstone_env::Env;
 use tokio::{
-    sync::{watch, Notify},
-    time::{timeout, Instant},
+    sync::{Notify, watch},
+    time::{Instant, timeout},
 };
 
 use crate::constants::{CHECK_INTERVAL, CHECK_RETRY_INTERVAL, CHECK_SLACKS, CHECK_TIME_MAX};

@@ -12,6 +12,6 @@ mod options;
 mod report;
 mod tell;
 
-pub use ask::{ask, best_view, read, Server, NODES_PATH, TABLE};
-pub use monitor::{start, Monitor};
+pub use ask::{NODES_PATH, Server, TABLE, ask, best_view, read};
+pub use monitor::{Monitor, start};
 pub use options::{Options, Probe};

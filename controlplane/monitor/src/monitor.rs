@@ -18,20 +18,20 @@ use keelstone_env::Env;
 use keelstone_master::Master;
 use keelstone_raft::{Absence, MemberReport};
 use keelstone_status::{ClusterStatus, Health, Observation, Reason, Role};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     task::JoinHandle,
-    time::{timeout_at, Instant},
+    time::{Instant, timeout_at},
 };
 
 use crate::{
+    Options,
     constants::{
         ANSWER_ROUND_TRIPS, ANSWER_TIME_MAX, FILES_INTERVAL, POLL_INTERVAL, SLOW_ANSWER_TIME_MAX, STATUS_REUSE_TIME,
     },
     nodes,
-    report::{test_write, Reporter},
-    tell::{metrics, Teller},
-    Options,
+    report::{Reporter, test_write},
+    tell::{Teller, metrics},
 };
 
 /// Dropping it stops the checks, the log lines and the events. A master that stops drops it first, and so raises no alarm

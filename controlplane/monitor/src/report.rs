@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::{bug::LifecycleBug, Disk, Env};
+use keelstone_env::{Disk, Env, bug::LifecycleBug};
 use keelstone_etcd_api::pb;
 use keelstone_master::Master;
 use keelstone_raft::RaftNode;
@@ -16,7 +16,7 @@ use keelstone_store_client::{EtcdKv, KvError};
 use keelstone_store_server::StoreGauges;
 use tokio::time::Instant;
 
-use crate::{check::Check, Options};
+use crate::{Options, check::Check};
 
 pub struct Reporter {
     pub env: Env,

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_machinery::meta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
+    Recording, Violation,
     constants::{TIED_CHARS_MIN, VIOLATIONS_MAX},
     fields::{flatten, is_within, shorten},
-    recording::{objects, plural, Change},
-    Recording, Violation,
+    recording::{Change, objects, plural},
 };
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

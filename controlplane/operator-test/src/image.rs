@@ -16,7 +16,7 @@ use serde_json::Value;
 use tar::Archive;
 use tempfile::TempDir;
 
-use crate::{shipped::items, Spec};
+use crate::{Spec, shipped::items};
 
 /// Where a kubelet, `ctr` or nerdctl, and Docker keep their images.
 const CONTAINERD_NAMESPACES: [&str; 3] = ["k8s.io", "default", "moby"];

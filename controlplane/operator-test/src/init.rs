@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     shipped::{self, items},
@@ -29,7 +29,7 @@ pub fn first_test(
         (None, [only]) => *only,
         (Some(wanted), all) if all.contains(&wanted) => wanted,
         (_, []) => {
-            return Err("the manifests have no Deployment: pass the output of kustomize or `helm template`".into())
+            return Err("the manifests have no Deployment: pass the output of kustomize or `helm template`".into());
         }
         (_, all) => return Err(format!("choose the operator with --deployment, one of {}", all.join(", "))),
     };

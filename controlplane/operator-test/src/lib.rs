@@ -27,5 +27,5 @@ pub use init::first_test;
 pub use recording::{Recording, Violation};
 #[allow(deprecated)]
 pub use search::search;
-pub use search::{investigate, Finding, Job, Outcome, Results, Runner, Search, Verdict};
-pub use spec::{duration, Spec};
+pub use search::{Finding, Job, Outcome, Results, Runner, Search, Verdict, investigate};
+pub use spec::{Spec, duration};

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::{rngs::SmallRng, seq::IndexedRandom, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 
 use crate::{
+    Fault, Kind, Plan, Point, Recording,
     constants::FAULTS_PER_PLAN_MAX,
     recording::{Event, Write},
-    Fault, Kind, Plan, Point, Recording,
 };
 
 /// Every single fault. The kinds take turns, so that a short budget tries all of them.

@@ -3,14 +3,15 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use futures::{future::try_join_all, stream, StreamExt};
+use futures::{StreamExt, future::try_join_all, stream};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::{
+    Baseline, Kind, Plan, Recording, Spec, Violation,
     constants::{ATTEMPTS_MAX, CONFIRMATIONS_MAX, ERRORS_MAX, FAILED_PLANS_MAX, VOID},
     fault::describe,
-    plans, Baseline, Kind, Plan, Recording, Spec, Violation,
+    plans,
 };
 
 /// The input of one run.
@@ -312,7 +313,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::{recording::Write, Point};
+    use crate::{Point, recording::Write};
 
     /// An operator with ten writes, whose runs take a second. The function gets the plan and the number of earlier runs,
     /// and says whether the operator fails.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use keelstone_machinery::meta;
 use serde::{Deserialize, Serialize};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The hollow node of the operator's pods.
 pub const NODE: &str = "operator";

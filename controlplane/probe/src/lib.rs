@@ -3,7 +3,7 @@
 use std::{io, time::Duration};
 
 use bytes::Bytes;
-use http::{header, Request};
+use http::{Request, header};
 use http_body_util::Empty;
 use keelstone_env::{BoxedIo, ClientTls, Env, HttpClient, TlsConnector};
 use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};

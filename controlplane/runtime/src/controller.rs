@@ -1,22 +1,21 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use futures::future::{join_all, BoxFuture, FutureExt};
-use keelstone_client::{count_creations, CancellationToken, ClientError, ClientResult, Object, Store, StoreEvent};
+use futures::future::{BoxFuture, FutureExt, join_all};
+use keelstone_client::{CancellationToken, ClientError, ClientResult, Object, Store, StoreEvent, count_creations};
 use keelstone_env::{
-    contain, contained,
+    Env, Panicked, contain, contained,
     fault::{self, Point},
-    Env, Panicked,
 };
 use thiserror::Error;
 use tokio::sync::Notify;
 
 use crate::{
+    Yielder,
     constants::GATHER_MS,
     metrics::Metrics,
     queue::WorkQueue,
     repeats::{Repeats, Turn},
-    Yielder,
 };
 
 /// The next step for a key after a successful reconciliation.

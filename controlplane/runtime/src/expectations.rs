@@ -4,10 +4,10 @@ use std::{
     time::Duration,
 };
 
-use keelstone_client::{parse_version, Api, ClientResult, ListOptions, Object, Store};
+use keelstone_client::{Api, ClientResult, ListOptions, Object, Store, parse_version};
 use keelstone_env::{
-    bug::{self, Bug},
     Env,
+    bug::{self, Bug},
 };
 use tokio::time::Instant;
 

@@ -6,10 +6,10 @@ use std::{
 
 use keelstone_client::{CancellationToken, Client, ClientResult, LeaderConfig, LeaderElector, Leadership, WriteGuard};
 use keelstone_env::{
+    Backoff,
     bug::{self, Bug},
     contained,
     fault::{self, Point},
-    Backoff,
 };
 use tokio::time::Instant;
 

@@ -29,7 +29,7 @@ pub use controller::{Action, Controller, ReconcileError, Reconciler};
 pub use defect::{Defect, PutIn};
 pub use expectations::Expectations;
 pub use informers::SharedInformers;
-pub use leading::{run_elected, run_part, run_when_leader, LeaderContext};
+pub use leading::{LeaderContext, run_elected, run_part, run_when_leader};
 pub use metrics::{Level, Metrics};
 pub use parts::Parts;
 pub use queue::WorkQueue;

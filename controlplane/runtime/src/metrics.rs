@@ -1,8 +1,8 @@
 //! The metrics of the scheduler and the controllers, under the names that Kubernetes' dashboards and alerts use.
 
 use prometheus::{
-    core::Collector, exponential_buckets, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
-    IntGaugeVec, Opts, Registry, TextEncoder,
+    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    TextEncoder, core::Collector, exponential_buckets,
 };
 
 /// The metrics of one process. They outlast a leadership. Cheap to clone; clones are the same.

@@ -1,8 +1,8 @@
 //! Carries out the planted bug [`Bug::OutlivedTerm`].
 
 use std::{
-    future::{pending, poll_fn, Future},
-    pin::{pin, Pin},
+    future::{Future, pending, poll_fn},
+    pin::{Pin, pin},
     sync::{Mutex, PoisonError},
 };
 

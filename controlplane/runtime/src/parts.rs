@@ -10,7 +10,7 @@ use keelstone_metrics::Scrape;
 use prometheus::IntCounter;
 use tokio::time::Instant;
 
-use crate::{constants::RESTART_CALM_S, Metrics};
+use crate::{Metrics, constants::RESTART_CALM_S};
 
 /// How the leading parts of a process fare, for its health checks and metrics. Cheap to clone; clones are the same.
 #[derive(Clone)]

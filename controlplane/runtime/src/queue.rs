@@ -7,7 +7,7 @@ use std::{
 use keelstone_env::{Backoff, Env};
 use tokio::{
     sync::Notify,
-    time::{sleep_until, Instant},
+    time::{Instant, sleep_until},
 };
 
 use crate::{

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use keelstone_client::{Client, Leadership};
 use keelstone_env::bug::{self, Bug};
 
-use crate::{trim::trim_pod, SharedInformers};
+use crate::{SharedInformers, trim::trim_pod};
 
 /// Informers of pods and nodes that outlive terms. The pods lack the parts that only nodes read. Cheap to clone.
 #[derive(Clone)]

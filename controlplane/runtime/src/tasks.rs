@@ -2,7 +2,7 @@
 
 use std::{future::Future, panic::resume_unwind};
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use keelstone_env::Env;
 use tokio::task::JoinHandle;
 use tracing::Instrument;

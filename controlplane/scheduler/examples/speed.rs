@@ -9,8 +9,8 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Node, Pod};
-use keelstone_scheduler::{default_plugins, Decision, PodInfo, Preemption, Rankings, Snapshot};
-use serde_json::{json, Value};
+use keelstone_scheduler::{Decision, PodInfo, Preemption, Rankings, Snapshot, default_plugins};
+use serde_json::{Value, json};
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -89,11 +89,7 @@ fn important(i: usize) -> Value {
 }
 
 fn mixed(i: usize) -> Value {
-    if i.is_multiple_of(100) {
-        important(i)
-    } else {
-        plain(i)
-    }
+    if i.is_multiple_of(100) { important(i) } else { plain(i) }
 }
 
 fn large(i: usize) -> Value {

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Pod, PodAffinityTerm, WeightedPodAffinityTerm};
 use keelstone_client::Object;
 use keelstone_machinery::selector::LabelSelector;
 
-use crate::selectors::{label_selector, PodSelector};
+use crate::selectors::{PodSelector, label_selector};
 
 /// A pod's inter-pod affinity (`near`) and anti-affinity (`away`), ready to be matched.
 #[derive(Debug, Default, PartialEq)]

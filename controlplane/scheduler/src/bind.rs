@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     constants::{BINDING_CHECK_MS, BINDING_UNCERTAIN_MS},
-    pod_info::{node_of, PodInfo},
+    pod_info::{PodInfo, node_of},
 };
 use keelstone_env::fault::{self, Point};
 

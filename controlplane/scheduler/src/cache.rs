@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::Object;
 
 use crate::{
-    pod_info::{node_of, PodInfo},
+    pod_info::{PodInfo, node_of},
     snapshot::Snapshot,
 };
 

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use keelstone_client::{Client, ClientResult, Object, Patch, PatchOptions, Store};
-use keelstone_runtime::claims::{is_bound, reference, SELECTED_NODE};
+use keelstone_runtime::claims::{SELECTED_NODE, is_bound, reference};
 use serde_json::json;
 
 use crate::{

@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use keelstone_client::{
     Client, ClientResult, DeleteOptions, EventRecorder, EventType, Object, ObjectRef, Patch, PatchOptions, Store,
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::{
     bind::nominate,
-    constants::{EVICTIONS_MAX, EVICTION_SEEN_CHECK_MS, EVICTION_SEEN_MS_MAX},
+    constants::{EVICTION_SEEN_CHECK_MS, EVICTION_SEEN_MS_MAX, EVICTIONS_MAX},
     pod_info::PodInfo,
     preemption::EVICTED_BY_SCHEDULER,
 };

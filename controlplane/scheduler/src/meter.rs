@@ -5,7 +5,7 @@ use std::time::Duration;
 use keelstone_runtime::{Level, Metrics};
 
 use crate::{
-    pod_info::{scheduler_of, PodInfo},
+    pod_info::{PodInfo, scheduler_of},
     queue::Queue,
 };
 

@@ -4,12 +4,12 @@ use k8s_openapi::api::{
     apps::v1::{ReplicaSet, StatefulSet},
     core::v1::{Pod, ReplicationController, Service},
 };
-use keelstone_client::{object_key, Object, Subscription};
+use keelstone_client::{Object, Subscription, object_key};
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::SharedInformers;
 
 use crate::{
-    selectors::{label_selector, PodSelector},
+    selectors::{PodSelector, label_selector},
     storage::Objects,
 };
 

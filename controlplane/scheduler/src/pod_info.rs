@@ -6,7 +6,7 @@ use keelstone_client::Object;
 use crate::{
     affinity::Affinity,
     constants::DEFAULT_SCHEDULER,
-    resources::{pod_requests, Defaults, Resources},
+    resources::{Defaults, Resources, pod_requests},
 };
 
 /// A `hostPort` of a pod.

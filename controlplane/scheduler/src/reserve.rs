@@ -7,8 +7,8 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::Condition,
 };
-use keelstone_client::{parse_version, Client, ClientError, ClientResult, Object, Store};
-use keelstone_runtime::devices::{allocation, is_reserved_for, user, users, IN_USE};
+use keelstone_client::{Client, ClientError, ClientResult, Object, Store, parse_version};
+use keelstone_runtime::devices::{IN_USE, allocation, is_reserved_for, user, users};
 
 use crate::{
     bind::wait_until_decided,

@@ -208,11 +208,7 @@ impl<'a> Resize<'a> {
 
     fn requests(&self, spec: &PodSpec, defaults: Defaults) -> Resources {
         let wished = |container: &Container| {
-            if self.is_infeasible {
-                defaults.read(None)
-            } else {
-                defaults.read(requests_of(container))
-            }
+            if self.is_infeasible { defaults.read(None) } else { defaults.read(requests_of(container)) }
         };
         let of_pod = self.status.resources.as_ref().and_then(|resources| resources.requests.as_ref());
         let mut most = match (&self.status.allocated_resources, of_pod) {

@@ -7,7 +7,7 @@ use crate::{
     constants::RANKINGS_MAX,
     framework::Plugin,
     pod_info::PodInfo,
-    preemption::{preempt, Preemption},
+    preemption::{Preemption, preempt},
     ranking::Ranking,
     shape::{named_nodes, shape_of, without_named_node},
     snapshot::Snapshot,

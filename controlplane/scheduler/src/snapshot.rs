@@ -14,7 +14,7 @@ use crate::{
     node_info::NodeInfo,
     nominations::Nominations,
     owners::Owners,
-    pod_info::{is_terminal, nominated_node_of, PodInfo},
+    pod_info::{PodInfo, is_terminal, nominated_node_of},
     storage::{Objects, Storage},
 };
 

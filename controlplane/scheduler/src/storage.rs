@@ -4,14 +4,14 @@ use k8s_openapi::api::{
     core::v1::{PersistentVolume, PersistentVolumeClaim, TopologySelectorTerm},
     storage::v1::StorageClass,
 };
-use keelstone_client::{object_key, Object, Store, StoreEvent, Subscription};
+use keelstone_client::{Object, Store, StoreEvent, Subscription, object_key};
 use keelstone_runtime::{
-    claims::{self, FOLDER_PROVISIONER, NODE_FOLDERS, NO_PROVISIONER, SELECTED_NODE},
+    claims::{self, FOLDER_PROVISIONER, NO_PROVISIONER, NODE_FOLDERS, SELECTED_NODE},
     placement,
 };
 
 use crate::{
-    drivers::{free_bytes, Rooms},
+    drivers::{Rooms, free_bytes},
     node_info::NodeInfo,
     selectors::labels_of,
     snapshot::Snapshot,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{constants::CLOCK_OFFSET_MS_MAX, text::rounded_period, ClusterStatus, Master, Problem, Reason, Report};
+use crate::{ClusterStatus, Master, Problem, Reason, Report, constants::CLOCK_OFFSET_MS_MAX, text::rounded_period};
 
 const ENCRYPTION: &str = "encryption-provider-config";
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{agreement, constants::NODES_NAMED_MAX, nodes, problems, NodeFacts, Problem, Reason, Report};
+use crate::{NodeFacts, Problem, Reason, Report, agreement, constants::NODES_NAMED_MAX, nodes, problems};
 
 /// What one master has found out by asking all members of the store.
 #[derive(Clone, Debug, Default)]

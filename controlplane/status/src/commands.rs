@@ -31,7 +31,9 @@ impl Installation {
                 "it has missed a rotation of the CA: on another master run `keelstone remove {}`, then let it join again",
                 shell_word(name)
             ),
-            Self::Up(_) | Self::Other => "give it the other masters' CA files, and certificates signed by that CA".into(),
+            Self::Up(_) | Self::Other => {
+                "give it the other masters' CA files, and certificates signed by that CA".into()
+            }
         };
         format!("Check `date -u` on {name}. If its clock is right, {fix}.")
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 
-use crate::{constants::NODES_NAMED_MAX, Nodes, Problem, Reason};
+use crate::{Nodes, Problem, Reason, constants::NODES_NAMED_MAX};
 
 /// What the status needs of a Node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

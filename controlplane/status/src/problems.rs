@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Backup, ClusterStatus, Health, Installation, Master, Report,
     commands::shell_word,
     constants::{
         BACKUP_AGE_S_MAX, CERTIFICATE_LEFT_PERCENT_MIN, CERTIFICATE_LEFT_S_MIN, DISK_FREE_BYTES_MIN, QUOTA_PERCENT_MAX,
@@ -10,7 +11,6 @@ use crate::{
     },
     slow,
     text::{bytes, ends, period},
-    Backup, ClusterStatus, Health, Installation, Master, Report,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,8 +211,7 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
 
 fn of_report(name: &str, report: &Report, installation: &Installation, add: Add) {
     if report.too_distant {
-        let advice =
-            "Upgrade the masters: later releases adapt to the network. Until then, raise --election-timeout on \
+        let advice = "Upgrade the masters: later releases adapt to the network. Until then, raise --election-timeout on \
                       all of them above three times what `ping` between them shows.";
         let message = format!("the other masters respond too slowly to the leader {name}: nothing can be changed");
         add(Reason::NetworkTooSlow, message, advice.into());

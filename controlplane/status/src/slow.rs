@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    constants::{LAG_ENTRIES_MAX, SYNC_MS_NOTABLE},
     ClusterStatus, Installation, Master, Pace, Problem, Reason,
+    constants::{LAG_ENTRIES_MAX, SYNC_MS_NOTABLE},
 };
 
 const IF_EXPECTED: &str =

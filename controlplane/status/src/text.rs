@@ -118,9 +118,5 @@ fn unit(seconds: u64) -> (u64, &'static str) {
 
 pub(crate) fn ends(left_s: i64) -> String {
     let period = period(left_s.unsigned_abs());
-    if left_s < 0 {
-        format!("expired {period} ago")
-    } else {
-        format!("expires in {period}")
-    }
+    if left_s < 0 { format!("expired {period} ago") } else { format!("expires in {period}") }
 }

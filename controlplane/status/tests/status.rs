@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_methods)] // golden files
 
 use keelstone_status::{constants::*, *};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 fn master(name: &str, mut changes: Value) -> Master {
     let mut master = json!({

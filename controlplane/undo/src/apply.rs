@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use futures::{stream, StreamExt};
-use keelstone_env::{eventually, Env};
+use futures::{StreamExt, stream};
+use keelstone_env::{Env, eventually};
 use keelstone_machinery::meta;
 
 use crate::{
+    Cluster, Id, Plan, Step,
     constants::{ADDRESS_WAIT_MAX, REQUESTS_MAX, RETRY_PAUSE, RETRY_TIME_MAX},
     inventory::{CLAIM, NAMESPACE},
     plan::Stage,
     write::{Setback, Write},
-    Cluster, Id, Plan, Step,
 };
 
 /// What an undo tells while it runs.

@@ -1,8 +1,8 @@
 //! A cluster's present and its past, through the API servers of a kubeconfig.
 
 use std::sync::{
-    atomic::{AtomicUsize, Ordering},
     Arc,
+    atomic::{AtomicUsize, Ordering},
 };
 
 use async_trait::async_trait;
@@ -10,10 +10,10 @@ use bytes::Bytes;
 use http::{Method, Request, Response};
 use keelstone_client::{Body, Client, Query, Transport, TransportError};
 use keelstone_env::Env;
-use keelstone_history::{Change, Changes, Reach, CHANGES_PATH, PATH};
+use keelstone_history::{CHANGES_PATH, Change, Changes, PATH, Reach};
 use keelstone_machinery::{gvk::GroupResource, percent};
 
-use crate::{constants::MANAGER, kinds::Kinds, Error};
+use crate::{Error, constants::MANAGER, kinds::Kinds};
 
 /// Each master has its own backup, so another one may have what the first lacks.
 const ASK_ANOTHER: [u16; 3] = [410, 501, 503];

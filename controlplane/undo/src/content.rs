@@ -1,9 +1,9 @@
 //! What people wrote, as opposed to what the cluster has made or added. Pure.
 
 use keelstone_machinery::meta;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
-use crate::inventory::{items, kind_of, text, CLAIM, NAMESPACE, SECRET, SERVICE, VOLUME};
+use crate::inventory::{CLAIM, NAMESPACE, SECRET, SERVICE, VOLUME, items, kind_of, text};
 
 /// On a claim that was restored without its data: the volume that it had.
 pub const REPLACES_VOLUME: &str = "keelstone.io/replaces-volume";

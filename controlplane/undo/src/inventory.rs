@@ -6,7 +6,7 @@ use std::{
 };
 
 use keelstone_machinery::{
-    gvk::{parse_api_version, GroupVersionResource},
+    gvk::{GroupVersionResource, parse_api_version},
     meta,
 };
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! The kinds that an API serves.
 
-use http::{header, HeaderValue, Method};
+use http::{HeaderValue, Method, header};
 use keelstone_client::{Client, ClientError, ClientResult};
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use keelstone_client::{Client, ClientResult, ListOptions};
 use keelstone_history::Moment;
 use keelstone_machinery::{
@@ -13,11 +13,11 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use crate::{
+    Cluster, Error, Target,
     constants::{LISTS_MAX, PAGE_OBJECTS_MAX},
-    inventory::{is_terminating, text, Id, Inventory, CLAIM, DEFINITION, NAMESPACE, STATEFUL_SET, VOLUME},
+    inventory::{CLAIM, DEFINITION, Id, Inventory, NAMESPACE, STATEFUL_SET, VOLUME, is_terminating, text},
     kinds::{Kind, Kinds},
     plan::{self, Options, Plan},
-    Cluster, Error, Target,
 };
 
 /// Nobody wrote their objects, and there are many.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keelstone_machinery::{meta, selector::LabelSelector};
 use serde_json::Value;
 
-use crate::inventory::{items, text, Id, Inventory, CLAIM, STATEFUL_SET};
+use crate::inventory::{CLAIM, Id, Inventory, STATEFUL_SET, items, text};
 
 const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 

@@ -1,14 +1,14 @@
 //! Changes and plans as text for a terminal. Pure.
 
-use jiff::{tz::TimeZone, Timestamp};
-use keelstone_history::{mask, Action, Change, Moment};
+use jiff::{Timestamp, tz::TimeZone};
+use keelstone_history::{Action, Change, Moment, mask};
 use keelstone_machinery::{codec, meta};
 use serde_json::Value;
 use similar::TextDiff;
 
 use crate::{
-    content::{remove, written},
     Id, Plan, Step,
+    content::{remove, written},
 };
 
 const CONTEXT_LINES: usize = 3;

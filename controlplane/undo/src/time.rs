@@ -1,9 +1,9 @@
 //! Times as people type them.
 
 use jiff::{
+    Span, SpanRelativeTo, Timestamp,
     civil::{DateTime, Time},
     tz::TimeZone,
-    Span, SpanRelativeTo, Timestamp,
 };
 
 /// Reads a revision, a duration or a time, and returns it as the history API takes it. A time without a zone is in `zone`.

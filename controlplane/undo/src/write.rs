@@ -6,13 +6,13 @@ use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicApi, Patch, PatchOptions, Propagation,
 };
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
+    Id, Step,
     constants::MANAGER,
     content::{carry_over, remove, written},
-    inventory::{is_terminating, items, text, SERVICE},
-    Id, Step,
+    inventory::{SERVICE, is_terminating, items, text},
 };
 
 /// The addresses that a Service asks Keelstone's load balancer or MetalLB for. Others ignore it.

@@ -23,7 +23,7 @@ use keelstone_proxy::announce::FloatingAddress;
 use tokio::time::{sleep, timeout};
 
 use self::{
-    claim::{Claim, Fitness, Step, BURST_INTERVAL, JITTER_MAX, LIFETIME_S},
+    claim::{BURST_INTERVAL, Claim, Fitness, JITTER_MAX, LIFETIME_S, Step},
     listener::{Connections, WithVirtualIp},
 };
 

@@ -7,9 +7,9 @@ use tokio::sync::watch;
 
 use crate::{
     constants::STOP_S_MIN,
-    pod::{container, lock, Action},
+    pod::{Action, container, lock},
     runtime::RuntimeError,
-    worker::{reference, PodSnapshot, Worker},
+    worker::{PodSnapshot, Worker, reference},
 };
 
 /// A cancellation signal: the pod is to terminate, or to terminate sooner than when its actions were planned.

@@ -7,10 +7,10 @@ use k8s_openapi::api::core::v1::{Container, ContainerPort, Node, Pod, PodSpec, V
 use keelstone_client::Object;
 use keelstone_machinery::constants::SAFE_SYSCTLS;
 use keelstone_pki::KeyKind;
-use keelstone_placement::{selects_node, untolerated, NodeLabels};
+use keelstone_placement::{NodeLabels, selects_node, untolerated};
 
 use crate::{
-    cgroups::{amounts, is_critical, Qos},
+    cgroups::{Qos, amounts, is_critical},
     config::Capacity,
     eviction::signals::Condition,
     statics::is_static,
@@ -235,7 +235,7 @@ fn ended(pod: &Pod) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::config::AgentConfig;

@@ -20,7 +20,7 @@ use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::{EventRecorder, Object};
 use keelstone_env::Env;
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
@@ -261,7 +261,7 @@ impl Checkpoints {
         let fresh = match request.await {
             Ok(fresh) => fresh,
             Err(error) => {
-                return self.get(pod.uid(), part).map(|last| self.fall_back(pod, part, last, &error)).ok_or(error)
+                return self.get(pod.uid(), part).map(|last| self.fall_back(pod, part, last, &error)).ok_or(error);
             }
         };
         self.put(pod.uid(), part, &fresh).await;

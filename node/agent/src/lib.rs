@@ -57,10 +57,10 @@ mod worker;
 
 pub use agent::Agent;
 pub use config::{AgentClock, AgentConfig, Capacity, NetworkGate, PolicyCondition, Settings};
-pub use eviction::signals::{Threshold, DEFAULT as EVICTION_DEFAULT};
+pub use eviction::signals::{DEFAULT as EVICTION_DEFAULT, Threshold};
 pub use node_status::architecture;
 pub use offer::Reserved;
-pub use options::{parse_taint, NodeOptions};
+pub use options::{NodeOptions, parse_taint};
 #[doc(hidden)]
 pub use pod_resources::pb as pod_resources_api;
 pub use runtime::{Runtime, RuntimeError};

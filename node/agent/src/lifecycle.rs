@@ -13,7 +13,7 @@ use keelstone_client::{EventType, Object};
 use tokio::{
     sync::watch,
     task::AbortHandle,
-    time::{timeout_at, Instant},
+    time::{Instant, timeout_at},
 };
 
 use crate::{agent::Shared, constants::GRACE_S_MAX, probes::http, worker::reference};

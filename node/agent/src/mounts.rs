@@ -10,8 +10,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use nix::mount::{mount, umount2, MntFlags, MsFlags};
-use rustix::fs::{statx, AtFlags, StatxAttributes, StatxFlags, CWD};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
 const TABLE: &str = "/proc/self/mountinfo";
 const NOTHING: Option<&str> = None;

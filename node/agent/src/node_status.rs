@@ -18,12 +18,12 @@ use k8s_openapi::{
 };
 use keelstone_client::{ClientResult, Informer, InformerOptions, Object, Patch, PatchOptions};
 use keelstone_machinery::node_features;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     agent::Shared,
     config::AgentConfig,
-    constants::{NODE_IMAGES_MAX, NODE_IMAGE_NAMES_MAX, NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
+    constants::{NODE_IMAGE_NAMES_MAX, NODE_IMAGES_MAX, NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
     eviction::signals::Condition,
     images::Image,
     node_events::{self, NodeEvents},

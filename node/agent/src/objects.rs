@@ -9,14 +9,14 @@ use std::{
 };
 
 use k8s_openapi::{
+    Resource,
     api::{
         certificates::v1::ClusterTrustBundle,
         core::v1::{ConfigMap, Secret, Service},
         storage::v1::CSIDriver,
     },
-    Resource,
 };
-use keelstone_client::{object_key, Client, ClientResult, Informer, InformerOptions, Object};
+use keelstone_client::{Client, ClientResult, Informer, InformerOptions, Object, object_key};
 use keelstone_env::{Backoff, Env};
 use tokio::time::Instant;
 

@@ -13,7 +13,7 @@ use keelstone_client::EventType;
 
 use crate::{
     agent::Shared,
-    constants::{KERNEL_RECORDS_MAX, KERNEL_RECORD_BYTES_MAX, PRESSURE_POLL_S},
+    constants::{KERNEL_RECORD_BYTES_MAX, KERNEL_RECORDS_MAX, PRESSURE_POLL_S},
     node_events::note_incident,
 };
 

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::mount::{mount, MsFlags};
+use nix::mount::{MsFlags, mount};
 
 pub struct Overlay {
     scratch: PathBuf,

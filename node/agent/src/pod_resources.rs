@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelstone_client::Object;
 use pb::pod_resources_lister_server::{PodResourcesLister, PodResourcesListerServer};
-use tonic::{transport::Server, Request, Response, Status};
+use tonic::{Request, Response, Status, transport::Server};
 
 use crate::{agent::Shared, cgroups::amounts::is_sidecar, constants::PLUGIN_RETRY_S_MAX, devices};
 

@@ -1,14 +1,14 @@
 //! Resources that a running pod is given, and kept on disk: what its spec asks for is granted once there is room.
 
-use std::sync::{atomic::Ordering::Relaxed, Arc};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::{EventType, Object, ObjectRef};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     admit::{self, AdmitContext},
-    pod::{asks_for, container, lock, with_given, Allocation, Refusal},
+    pod::{Allocation, Refusal, asks_for, container, lock, with_given},
     runtime::RuntimeError,
     worker::{PodSnapshot, Worker},
 };

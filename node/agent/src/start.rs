@@ -13,10 +13,10 @@ use crate::{
     },
     lifecycle, logs,
     materials::{self, MaterialError, Prepared},
-    pod::{container, lock, own_grace_s, pause_s, target, Failure},
+    pod::{Failure, container, lock, own_grace_s, pause_s, target},
     runtime::{ContainerSpec, ContainerState, RuntimeError, SandboxSpec, SandboxState},
     statics::is_static,
-    worker::{reference, running, PodSnapshot, Worker},
+    worker::{PodSnapshot, Worker, reference, running},
 };
 
 impl Worker {

@@ -2,13 +2,13 @@
 
 use std::{
     panic::AssertUnwindSafe,
-    sync::{atomic::Ordering, Arc},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
-use keelstone_client::{parse_version, ClientError, DeleteOptions, EventType, Object, Patch};
+use keelstone_client::{ClientError, DeleteOptions, EventType, Object, Patch, parse_version};
 use keelstone_env::fault::{self, Point};
 use serde_json::json;
 
@@ -16,7 +16,7 @@ use crate::{
     constants::START_UNTOLD_MS_MAX,
     pod::{described, lock},
     statics::is_static,
-    worker::{reference, SyncOutcome, Worker, PANICKED, RETRY, UNMOUNTED},
+    worker::{PANICKED, RETRY, SyncOutcome, UNMOUNTED, Worker, reference},
 };
 
 impl Worker {

@@ -12,9 +12,9 @@ use std::{
 
 use nix::{
     errno::Errno,
-    fcntl::{openat, OFlag},
+    fcntl::{OFlag, openat},
     sys::stat::Mode,
-    unistd::{unlinkat, UnlinkatFlags},
+    unistd::{UnlinkatFlags, unlinkat},
 };
 
 /// A folder on the way from the top to the one that is open.

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::{header::WARNING, Method};
+use http::{Method, header::WARNING};
 use http_body_util::BodyExt;
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::{Object, Store};

@@ -7,8 +7,8 @@ use std::{
     future::Future,
     panic::AssertUnwindSafe,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -22,7 +22,7 @@ use k8s_openapi::{
 use keelstone_client::{EventType, Object, ObjectRef};
 use keelstone_env::fault::{self, Point};
 use tokio::{
-    sync::{watch, Notify},
+    sync::{Notify, watch},
     time::Instant,
 };
 
@@ -34,7 +34,7 @@ use crate::{
     constants::{CSI_RETRY_S, NODE_READ_S_MAX},
     lifecycle::PreStops,
     logs,
-    pod::{asked, grace_s, lock, plan, Action, Allocation, Ending, Failure, PodMemory},
+    pod::{Action, Allocation, Ending, Failure, PodMemory, asked, grace_s, lock, plan},
     runtime::{ContainerState, SandboxState},
     statics::is_static,
     termination_message,

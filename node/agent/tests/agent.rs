@@ -46,8 +46,8 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{
-        atomic::{AtomicU32, Ordering},
         Arc,
+        atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -57,12 +57,12 @@ use bytes::Bytes;
 use fake::FakeApi;
 use http::{Request, Response};
 use keelstone_agent::{
-    runtime::{HollowMachine, HollowRuntime, Runtime, SandboxState},
     Agent, AgentClock, AgentConfig, Capacity, Settings,
+    runtime::{HollowMachine, HollowRuntime, Runtime, SandboxState},
 };
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const NODE: &str = "n1";

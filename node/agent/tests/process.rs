@@ -15,12 +15,12 @@ use std::{
 };
 
 use keelstone_agent::runtime::{
-    process::{shim_main, ProcessRuntime},
     ContainerPhase, ContainerSpec, ContainerState, Mount, PodIdentity, Runtime, RuntimeError, SandboxSpec,
+    process::{ProcessRuntime, shim_main},
 };
 use keelstone_env::Env;
 use keelstone_programs::ip;
-use nix::sched::{unshare, CloneFlags};
+use nix::sched::{CloneFlags, unshare};
 use tempfile::TempDir;
 
 /// A test's name and what it does.
@@ -78,11 +78,7 @@ fn main() -> ExitCode {
         println!("test {name} ... {}", if ok { "ok" } else { "FAILED" });
         failed |= !ok;
     }
-    if failed {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    }
+    if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 fn unusable() -> Option<String> {

@@ -10,7 +10,7 @@ use std::{
 use keelstone_client::{Client, Informer, InformerOptions, StoreEvent, Subscription};
 use tokio::{
     sync::oneshot,
-    time::{sleep_until, Instant},
+    time::{Instant, sleep_until},
 };
 
 use crate::{

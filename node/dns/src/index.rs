@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
-use keelstone_client::{parse_version, Object};
+use keelstone_client::{Object, parse_version};
 
 use crate::objects::{Endpoint, Namespace, Service, Slice};
 

@@ -33,7 +33,7 @@ mod zone;
 pub use entries::{Entries, HostEntry, Rewrite, StubDomain};
 pub use forward::Resolvers;
 pub use interface::INTERFACE;
-pub use run::{run, run_with, run_with_entries, run_without_udp, DnsConfig, PORT};
+pub use run::{DnsConfig, PORT, run, run_with, run_with_entries, run_without_udp};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

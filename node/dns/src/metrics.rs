@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use domain::base::{iana::Rcode, Rtype};
+use domain::base::{Rtype, iana::Rcode};
 use keelstone_metrics::{Histogram, Scrape};
 
 /// The types that are counted by their names.

@@ -2,10 +2,10 @@
 
 use domain::{
     base::{
+        Message, Name, ParsedName, Rtype,
         iana::{Class, Opcode, Rcode},
         name::ToName,
         opt::{Opt, OptRecord},
-        Message, Name, ParsedName, Rtype,
     },
     dep::octseq::Array,
 };

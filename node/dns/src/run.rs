@@ -18,7 +18,7 @@ use crate::{
     forward::{Forwarder, Resolvers},
     http, interface,
     metrics::Metrics,
-    serve::{tcp, udp, Server},
+    serve::{Server, tcp, udp},
     zone::Zone,
 };
 

@@ -4,13 +4,13 @@ use std::net::IpAddr;
 
 use domain::{
     base::{
+        CharStr, Message, Name, ParsedName, Record, Rtype, Serial, Ttl,
         iana::{Class, OptRcode, Rcode},
         message_builder::{AnswerBuilder, MessageBuilder, StaticCompressor},
         name::ToName,
         record::ComposeRecord,
-        CharStr, Message, Name, ParsedName, Record, Rtype, Serial, Ttl,
     },
-    rdata::{Aaaa, AllRecordData, Cname, Hinfo, Ns, Ptr, Soa, Srv, Txt, A},
+    rdata::{A, Aaaa, AllRecordData, Cname, Hinfo, Ns, Ptr, Soa, Srv, Txt},
 };
 use rand::{rngs::SmallRng, seq::SliceRandom};
 

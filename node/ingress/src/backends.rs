@@ -6,9 +6,9 @@ use std::{
 
 use keelstone_client::Store;
 use keelstone_proxy::{
+    Family,
     endpoints::Endpoints,
     objects::{Node, Protocol, ServicePort, Slice},
-    Family,
 };
 
 use crate::{

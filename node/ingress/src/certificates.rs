@@ -5,8 +5,8 @@
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use k8s_openapi::api::core::v1::Secret;
-use rustls::{crypto::ring, ServerConfig};
-use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
+use rustls::{ServerConfig, crypto::ring};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
 use crate::{routes::named, secrets::Secrets};
 

@@ -12,7 +12,7 @@ use hyper_util::{
 };
 use keelstone_env::{BoxedIo, Listener};
 use tokio::{
-    sync::{watch, Semaphore},
+    sync::{Semaphore, watch},
     time::timeout,
 };
 use tokio_rustls::LazyConfigAcceptor;

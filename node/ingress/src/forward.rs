@@ -1,14 +1,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{header, uri::PathAndQuery, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, Version, header, uri::PathAndQuery};
 use hyper::body::Incoming;
 
 use crate::{
     body::{self, Body},
     headers::{self, Client},
     passing::Passing,
-    refusal::{Refusal, NO_HOST, NO_POD, NO_RULE, NO_TUNNELS},
+    refusal::{NO_HOST, NO_POD, NO_RULE, NO_TUNNELS, Refusal},
     routes::host_name,
     state::State,
     tunnel,

@@ -1,6 +1,6 @@
 //! The changes to the headers of a request and its answer on their way; pure.
 
-use http::{header, HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 /// Headers that are for the next server alone (RFC 9110, 7.6.1).
 const FOR_ONE_CONNECTION: [HeaderName; 8] = [

@@ -29,4 +29,4 @@ mod state;
 mod status;
 mod tunnel;
 
-pub use run::{run, IngressConfig, IngressError};
+pub use run::{IngressConfig, IngressError, run};

@@ -1,5 +1,5 @@
-use k8s_openapi::{api::core::v1 as core, NamespaceResourceScope};
-use keelstone_proxy::{objects::number, reduced, Meta};
+use k8s_openapi::{NamespaceResourceScope, api::core::v1 as core};
+use keelstone_proxy::{Meta, objects::number, reduced};
 use serde::{Deserialize, Serialize};
 
 /// The part of a Service that is kept: its ports.

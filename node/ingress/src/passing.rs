@@ -3,7 +3,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
 /// When something of a transfer has passed last. Clones are the same.
 #[derive(Clone)]

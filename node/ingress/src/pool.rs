@@ -3,21 +3,21 @@ use std::{
     io,
     net::SocketAddr,
     sync::{
-        atomic::{AtomicUsize, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
     },
 };
 
 use http::{Request, Response};
 use hyper::{body::Incoming, client::conn::http1::SendRequest};
 use keelstone_env::{Env, HttpClient};
-use tokio::time::{timeout, Instant};
+use tokio::time::{Instant, timeout};
 
 use crate::{
     body::Body,
     constants::{ANSWER_TIMEOUT, CONNECT_TIMEOUT, CONNECT_TRIES, IDLE_MAX, IDLE_PER_POD_MAX, REST},
     passing::Passing,
-    refusal::{Refusal, BROKEN, SILENT, UNREACHED},
+    refusal::{BROKEN, Refusal, SILENT, UNREACHED},
 };
 
 /// Connections to pods.

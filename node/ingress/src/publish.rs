@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use keelstone_client::{Client, ClientResult, DeleteOptions, DynamicObject, ListOptions, Patch, PatchOptions};
 use keelstone_machinery::gvk::GroupVersionResource;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     constants::{PUBLISH_EVERY, PUBLISH_RETRY},

@@ -1,4 +1,4 @@
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 
 use crate::body::{self, Body};
 

@@ -7,12 +7,12 @@ use std::{
 };
 
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressSpec};
-use keelstone_client::{split_key, Object};
+use keelstone_client::{Object, split_key};
 use keelstone_proxy::warnings::Warning;
 
 use crate::{
     constants::{NAMESPACE_SECRETS_MAX, SECRETS_MAX},
-    hosts::{wildcard, Owner, Owners, SHARE},
+    hosts::{Owner, Owners, SHARE, wildcard},
     stages::{self, Stage},
 };
 

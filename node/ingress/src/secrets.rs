@@ -6,7 +6,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Secret;
-use keelstone_client::{split_key, Client, Informer, InformerOptions, Store};
+use keelstone_client::{Client, Informer, InformerOptions, Store, split_key};
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 

@@ -3,8 +3,8 @@
 
 use k8s_openapi::api::{core::v1::Service, networking::v1::Ingress};
 use keelstone_client::{Client, ClientResult, Informer, InformerOptions, Object, Patch, PatchOptions};
-use serde_json::{json, Value};
-use tokio::time::{sleep_until, Instant};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
 
 use crate::{
     constants::PUBLISH_RETRY,

@@ -92,10 +92,9 @@ mod tests {
         assert_eq!(run("cat", &[], "a\nb").unwrap(), "a\nb");
         let error = run("sh", &["-c", "echo no such thing >&2; exit 3"], "unread").unwrap_err();
         assert!(error.to_string().ends_with(": no such thing"), "{error}");
-        assert!(run("keelstone-no-such-program", &[], "")
-            .unwrap_err()
-            .to_string()
-            .contains("keelstone-no-such-program"));
+        assert!(
+            run("keelstone-no-such-program", &[], "").unwrap_err().to_string().contains("keelstone-no-such-program")
+        );
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@
 use std::{io, net::IpAddr, path::Path};
 
 use crate::{
-    netlink::{attribute, find, number, Netlink, ACKNOWLEDGE, DUMP},
+    netlink::{ACKNOWLEDGE, DUMP, Netlink, attribute, find, number},
     nft::succeed,
 };
 

@@ -3,8 +3,8 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicUsize, Ordering::Relaxed},
         Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
     },
 };
 
@@ -14,7 +14,7 @@ use keelstone_env::Env;
 use serde_json::json;
 
 use crate::{
-    http::{answer, verdict, Answer, Server},
+    http::{Answer, Server, answer, verdict},
     vitals::Vitals,
 };
 

@@ -10,7 +10,7 @@ use std::{
 
 use crate::{
     family::Family,
-    netlink::{attribute, find, number, Netlink, ACKNOWLEDGE, DUMP, NESTED},
+    netlink::{ACKNOWLEDGE, DUMP, NESTED, Netlink, attribute, find, number},
 };
 
 const GET: u16 = 1 << 8 | 1;

@@ -10,7 +10,7 @@ use keelstone_client::Object;
 
 use crate::{
     family::Family,
-    objects::{is_special, Endpoint, Hints, Node, ServicePort, Slice},
+    objects::{Endpoint, Hints, Node, ServicePort, Slice, is_special},
 };
 
 /// The endpoints of one port of a Service.

@@ -45,11 +45,7 @@ impl Family {
     }
 
     pub(crate) fn of(address: &IpAddr) -> Self {
-        if address.is_ipv4() {
-            Self::V4
-        } else {
-            Self::V6
-        }
+        if address.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 
     pub fn has(self, address: &IpAddr) -> bool {

@@ -3,9 +3,9 @@
 use std::{convert::Infallible, future::ready, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::Full;
-use hyper::{body::Incoming, server::conn::http1, service::service_fn, Request};
+use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keelstone_env::{Env, Listener};
 use tokio::{sync::Semaphore, task::JoinHandle};
@@ -90,9 +90,5 @@ pub fn answer(status: StatusCode, content_type: &'static str, body: String) -> A
 
 /// 200 if all is well, else 503: the status code that probes look at.
 pub fn verdict(is_well: bool) -> StatusCode {
-    if is_well {
-        StatusCode::OK
-    } else {
-        StatusCode::SERVICE_UNAVAILABLE
-    }
+    if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

@@ -41,4 +41,4 @@ pub use family::Family;
 pub use ipnet::IpNet;
 pub use nft::{Nft, PacketFilter};
 pub use reduced::Meta;
-pub use run::{clean_up, run, run_on, ProxyError};
+pub use run::{ProxyError, clean_up, run, run_on};

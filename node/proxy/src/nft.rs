@@ -9,7 +9,7 @@ use keelstone_programs::output;
 use crate::{
     bridge::{self, BridgePort},
     constants::ERROR_BYTES_MAX,
-    netlink::{attribute, Netlink, ACKNOWLEDGE},
+    netlink::{ACKNOWLEDGE, Netlink, attribute},
 };
 
 /// Where tables are kept.

@@ -7,13 +7,13 @@ use std::{
 
 use ipnet::IpNet;
 use k8s_openapi::{
-    api::{core::v1 as core, discovery::v1 as discovery},
     NamespaceResourceScope,
+    api::{core::v1 as core, discovery::v1 as discovery},
 };
 use keelstone_client::Object;
 use serde::{Deserialize, Serialize};
 
-use crate::reduced::{reduced, Meta};
+use crate::reduced::{Meta, reduced};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";

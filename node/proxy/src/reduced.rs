@@ -1,7 +1,7 @@
 //! Objects of the API, reduced to what is used of them while they are read.
 
 use ipnet::IpNet;
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::ObjectMeta, Metadata};
+use k8s_openapi::{Metadata, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// The part of an object's metadata that an informer needs.

@@ -20,7 +20,7 @@ use crate::{
     nft::{Nft, PacketFilter},
     objects::{Node, Service, Slice},
     policy,
-    screen::{screen, Screened},
+    screen::{Screened, screen},
     service,
     table::Part,
     tables::{Changed, Plan, Tables, Turn},

@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use crate::{
     constants::{AFFINITY_ELEMENTS, SERVICE_ELEMENTS_MAX},
-    objects::{is_special, Service, Slice},
+    objects::{Service, Slice, is_special},
     warnings::Warning,
 };
 

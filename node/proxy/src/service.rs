@@ -18,10 +18,10 @@ use keelstone_client::Object;
 use crate::{
     config::ProxyConfig,
     endpoints::Endpoints,
-    family::{target, Family},
-    frame::{numbered, MASQUERADE, REFUSE},
+    family::{Family, target},
+    frame::{MASQUERADE, REFUSE, numbered},
     objects::{Node, Service, ServicePort, Slice},
-    table::{word, Part},
+    table::{Part, word},
 };
 
 pub fn part(service: &Service, slices: &[Arc<Slice>], family: Family, config: &ProxyConfig, here: &Node) -> Part {

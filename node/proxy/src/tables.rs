@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use keelstone_env::{Backoff, Env};
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
 use crate::{
     constants::{CHECK_INTERVAL_MS, COLLECT_MS, PARTS_AT_A_TIME, RETRY_MS_MAX, RETRY_MS_MIN},

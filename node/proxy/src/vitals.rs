@@ -15,7 +15,7 @@ use crate::{
     config::ProxyConfig,
     constants::UNHEALTHY_MS,
     family::Family,
-    http::{answer, verdict, Answer, Server},
+    http::{Answer, Server, answer, verdict},
     metrics::Metrics,
     run::ProxyError,
     tables::Written,

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{graph::Graph, Ending, Violation};
+use crate::{Ending, Violation, graph::Graph};
 
 const INVARIANT: &str = "append lists (2)";
 

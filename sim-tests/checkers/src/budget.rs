@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    objects::{is_so, replay, uid, Change, Write},
     Violation,
+    objects::{Change, Write, is_so, replay, uid},
 };
 
 pub const INVARIANT: &str = "evictions within the budget";

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    objects::{text, uid, Change},
     Violation,
+    objects::{Change, text, uid},
 };
 
 /// `of_interest` tells the dependents that only the collector removes, by `namespace/name`.

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::{
-    objects::{is_over, owner, replay, Change, Write},
     Violation,
+    objects::{Change, Write, is_over, owner, replay},
 };
 
 pub const INVARIANT: &str = "one daemon on a node";

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 use serde_json::Value;
 
 use crate::{
-    objects::{text, Change, Story},
     Violation,
+    objects::{Change, Story, text},
 };
 
 /// A node that recovers for less than this may seem to have been away all the time: a controller that lists again does

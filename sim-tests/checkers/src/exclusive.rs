@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::{
-    objects::{replay, text, Change, Write},
     Violation,
+    objects::{Change, Write, replay, text},
 };
 
 /// A kind of allocation.

@@ -7,8 +7,8 @@ use std::{
 };
 
 use crate::{
-    objects::{text, Change},
     Event, Violation,
+    objects::{Change, text},
 };
 
 pub const INVARIANT: &str = "fenced writes (22)";

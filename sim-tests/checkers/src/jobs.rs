@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    objects::{is_over, owner, replay, text, uid, Change, Write},
     Violation,
+    objects::{Change, Write, is_over, owner, replay, text, uid},
 };
 
 pub const INVARIANT: &str = "jobs run and count once";

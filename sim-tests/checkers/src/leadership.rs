@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use crate::{
-    objects::{text, Change},
     Violation,
+    objects::{Change, text},
 };
 
 const INVARIANT: &str = "one acting leader (12)";

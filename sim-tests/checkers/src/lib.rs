@@ -51,7 +51,7 @@ pub mod watch_prev_kv;
 
 // `keelstone experiment` needs these too, so they are on a lower layer.
 pub use keelstone_consistency::{
-    export, history, linearizability, Call, Ended, Ending, Event, History, Operation, Outcome, RegisterClient,
-    Violation,
+    Call, Ended, Ending, Event, History, Operation, Outcome, RegisterClient, Violation, export, history,
+    linearizability,
 };
 pub use list_client::ListClient;

@@ -2,8 +2,8 @@
 //! which lacks no more than docs/guides/members.md allows.
 
 use crate::{
-    set::{self, Call, Operation},
     Ending, Violation,
+    set::{self, Call, Operation},
 };
 
 pub const INVARIANT: &str = "one cluster";

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::{
-    objects::{replay, Change, Write},
     Violation,
+    objects::{Change, Write, replay},
 };
 
 pub const INVARIANT: &str = "an orphan has no node";

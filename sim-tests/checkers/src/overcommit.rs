@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
-    objects::{is_finished, millis, text, Change, Story},
     Violation,
+    objects::{Change, Story, is_finished, millis, text},
 };
 
 const PODS: &str = "pods";

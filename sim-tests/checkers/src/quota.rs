@@ -1,8 +1,8 @@
 //! Creations at the same time, on whatever masters, do not overrun a quota.
 
 use crate::{
-    objects::{replay, Change},
     Violation,
+    objects::{Change, replay},
 };
 
 pub const INVARIANT: &str = "objects within the quota";

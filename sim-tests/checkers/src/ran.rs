@@ -9,8 +9,8 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    objects::{is_finished, text, uid, Change},
     Violation,
+    objects::{Change, is_finished, text, uid},
 };
 
 pub const INVARIANT: &str = "what ran (20)";

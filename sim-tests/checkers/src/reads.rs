@@ -114,7 +114,7 @@ impl<'a> Replay<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{linearizability, Operation};
+    use crate::{Operation, linearizability};
 
     fn event(revision: i64, key: &str, value: Option<&str>) -> Event {
         Event { revision, key: key.into(), value: value.map(str::to_owned) }

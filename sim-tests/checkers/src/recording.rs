@@ -8,8 +8,8 @@ use std::{
     io::{self, Write},
 };
 
-use bincode::config::{standard, Configuration, Limit};
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use bincode::config::{Configuration, Limit, standard};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Number, Value};
 
 const MAGIC: &[u8] = b"ksrec";

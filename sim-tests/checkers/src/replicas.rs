@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::{
-    objects::{is_over, owner, uid, Change, Story},
     Violation,
+    objects::{Change, Story, is_over, owner, uid},
 };
 
 const INVARIANT: &str = "replicas (14)";

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::{objects::Change, Violation};
+use crate::{Violation, objects::Change};
 
 const INVARIANT: &str = "rest (17)";
 /// Resources that change for ever: node and leader leases, the nodes' own heartbeats, events.

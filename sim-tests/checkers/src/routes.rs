@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
-use crate::{objects::Change, Violation};
+use crate::{Violation, objects::Change};
 
 pub const INVARIANT: &str = "services and names lead to their pods";
 pub const DEAD_WORKER: &str = "a dead worker loses its traffic";

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 use serde_json::Value;
 
 use crate::{
-    objects::{is_so, Change},
     Violation,
+    objects::{Change, is_so},
 };
 
 pub const WORKERS: &str = "live workers keep their pods (29)";

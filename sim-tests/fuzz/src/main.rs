@@ -8,7 +8,7 @@
 
 use std::{
     env,
-    ffi::{c_char, c_int, CString},
+    ffi::{CString, c_char, c_int},
     fs, io,
     os::unix::ffi::OsStringExt,
     panic,
@@ -18,8 +18,8 @@ use std::{
     sync::OnceLock,
 };
 
-use keelstone_fuzz::{input, Target, TARGETS};
-use rand::{rngs::SmallRng, Rng, SeedableRng};
+use keelstone_fuzz::{TARGETS, Target, input};
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 
 /// One in so many mutations adds a repetition; the others are libFuzzer's.
 const MUTATIONS_PER_REPETITION: u32 = 32;

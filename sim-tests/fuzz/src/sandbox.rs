@@ -4,7 +4,7 @@
 use std::{future::Future, io, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use futures::{future::BoxFuture, FutureExt};
+use futures::{FutureExt, future::BoxFuture};
 use keelstone_env::{BoxedIo, DiskFile, Env, Listener, Net, Offload, OpenMode, WallClock};
 use keelstone_world::{SeededRandom, SimDisk};
 use tokio::runtime::{Builder, Runtime};

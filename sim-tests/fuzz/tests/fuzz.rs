@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use keelstone_env::{contain, Env};
-use keelstone_fuzz::{input, Target, TARGETS};
-use rand::{rngs::SmallRng, seq::IndexedRandom, Rng, SeedableRng};
+use keelstone_env::{Env, contain};
+use keelstone_fuzz::{TARGETS, Target, input};
+use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 
 const MUTATIONS_PER_TARGET: usize = 300;
 

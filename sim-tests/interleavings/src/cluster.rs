@@ -1,9 +1,9 @@
 use std::sync::{
-    atomic::{AtomicU64, Ordering::Relaxed},
     Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
 };
 
-use futures::{future::BoxFuture, FutureExt};
+use futures::{FutureExt, future::BoxFuture};
 use keelstone_checkers::Ending;
 use keelstone_etcd_api::pb;
 use keelstone_mvcc::{Op, Response};
@@ -23,11 +23,7 @@ pub struct CallError {
 
 impl CallError {
     pub fn ending(&self) -> Ending {
-        if self.unknown {
-            Ending::Unknown
-        } else {
-            Ending::Failed
-        }
+        if self.unknown { Ending::Unknown } else { Ending::Failed }
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
 use keelstone_env::Random;
 use keelstone_world::{EventHash, SeededRandom};
 use madsim::{net::NetSim, runtime::Handle, task::NodeId};
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::{constants::*, member::Member};
 

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    reads::{self, Look},
     Event, Violation,
+    reads::{self, Look},
 };
 use keelstone_etcd_api::pb;
 use keelstone_workloads::looks;

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{Env, Offload, Random};
 use keelstone_mvcc::{Mvcc, MvccOptions};
-use keelstone_raft::{discover, DataOwner, Limits, MemberInfo, RaftConfig, RaftNode};
+use keelstone_raft::{DataOwner, Limits, MemberInfo, RaftConfig, RaftNode, discover};
 use keelstone_world::{SeededRandom, SimClock, SimDisk, SimTls};
 use tokio::sync::mpsc;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use keelstone_env::Random;
 use keelstone_raft::{MemberChange, RaftStatus};
 use keelstone_world::SeededRandom;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::Client,

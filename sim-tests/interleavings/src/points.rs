@@ -1,8 +1,8 @@
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use keelstone_env::{
-    fault::{FaultPoints, Point, Sight},
     Random,
+    fault::{FaultPoints, Point, Sight},
 };
 use keelstone_world::SeededRandom;
 

@@ -8,18 +8,18 @@ use std::{
 
 use futures::FutureExt;
 use keelstone_checkers::{
-    watch::{self, Observed},
     Event, Violation,
+    watch::{self, Observed},
 };
 use keelstone_env::{
-    bug::{self, Bug},
     Random,
+    bug::{self, Bug},
 };
 use keelstone_mvcc::{Mvcc, WatchBatch};
 use keelstone_world::{EventHash, SeededRandom};
 use tokio::{
     sync::oneshot,
-    time::{sleep, timeout, timeout_at, Instant},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use crate::{

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_raft::model::{
-    decisions::{best_candidate, is_quorum},
     Entry, Testimony, Vote, Voters,
+    decisions::{best_candidate, is_quorum},
 };
 
-use crate::{needs, Allowed, Rule, Rules, Spec};
+use crate::{Allowed, Rule, Rules, Spec, needs};
 
 pub const DEPOSED: &str = "evidence deposes a leader that a follower reaches";
 pub const WAITED: &str = "the followers of a crashed leader wait for a timeout although their logs were at rest";

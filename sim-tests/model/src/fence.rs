@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::fence::FencingToken;
 
-use crate::{needs, Allowed, Rule, Rules, Spec};
+use crate::{Allowed, Rule, Rules, Spec, needs};
 
 pub const LATE_WRITE: &str = "a write commits after the end of its term";
 pub const PASSED_BARRIER: &str = "a write commits after the barrier that follows it";

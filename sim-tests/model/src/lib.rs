@@ -13,7 +13,7 @@ pub mod trace;
 
 use std::{fmt::Debug, hash::Hash};
 
-use rules::{needs, Allowed};
+use rules::{Allowed, needs};
 pub use rules::{Refusal, Rule, Rules};
 
 /// A state machine with its properties.

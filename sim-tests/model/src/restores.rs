@@ -3,12 +3,12 @@
 
 use keelstone_mvcc::constants::REVISIONS_PER_TERM;
 use keelstone_raft::model::{
-    decisions::{replaces, seed_term},
     Lineage,
+    decisions::{replaces, seed_term},
 };
 use keelstone_store_server::Restore;
 
-use crate::{needs, Allowed, Rule, Rules, Spec};
+use crate::{Allowed, Rule, Rules, Spec, needs};
 
 pub const REWOUND: &str = "a restored cluster starts at or below an earlier revision";
 pub const NEWEST_STOPS: &str = "a member of the newest cluster stops";

@@ -13,13 +13,14 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use kube::{
+    Client, ResourceExt,
     api::{Api, PostParams},
     runtime::{
+        Controller, WatchStreamExt,
         controller::Action,
         reflector::{self, Store},
-        watcher, Controller, WatchStreamExt,
+        watcher,
     },
-    Client, ResourceExt,
 };
 
 /// The label of fleets, and that of ships with their fleet's name.

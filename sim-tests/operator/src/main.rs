@@ -8,7 +8,7 @@ use clap::Parser;
 use keelstone_apiserver::perturb::Plan;
 use keelstone_operator::{
     fleet::Naming,
-    world::{run, Outcome},
+    world::{Outcome, run},
 };
 use serde_json::json;
 

@@ -1,8 +1,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use keelstone_apiserver::{
-    perturb::{Plan, Report},
     ApiServerConfig,
+    perturb::{Plan, Report},
 };
 use keelstone_client::TcpOptions;
 use keelstone_controllers::ControllersConfig;
@@ -11,7 +11,7 @@ use keelstone_env::{ClientTls, ServerTls};
 use keelstone_master::{Election, Master, MasterConfig};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_store_server::{InitialMember, StoreConfig};
-use keelstone_world::{simulated_certificate, Host};
+use keelstone_world::{Host, simulated_certificate};
 use tokio::time::sleep;
 
 use crate::world::LOOK_INTERVAL;

@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use keelstone_client::{Client, ClientError, ListOptions};
 use keelstone_world::Host;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::{fleet::FLEET, master, world::LOOK_INTERVAL};
 

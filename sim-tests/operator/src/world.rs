@@ -4,17 +4,17 @@ use std::{
 };
 
 use keelstone_apiserver::perturb::{Plan, Report};
-use keelstone_world::{Determinism, EventHash, Host, EPOCH_UNIX_S};
+use keelstone_world::{Determinism, EPOCH_UNIX_S, EventHash, Host};
 use tracing_subscriber::{
+    Layer,
     filter::{LevelFilter, Targets},
     layer::SubscriberExt,
-    Layer,
 };
 
 use crate::{
     client::kube_client,
     fleet::{self, Naming},
-    master::{self, Written, MASTER},
+    master::{self, MASTER, Written},
     user::{self, NAMESPACE},
 };
 

@@ -14,7 +14,7 @@ use std::{
 
 use keelstone_env::fault::{Point, Sight};
 
-use crate::{faults::Kind, Plan, Plant, Scenario, Subject};
+use crate::{Plan, Plant, Scenario, Subject, faults::Kind};
 
 /// A run's summary counts the events that these checks looked at. A check that never has one proves nothing.
 const CHECKED_EVENTS: [&str; 3] = ["fenced_writes", "leaders_acted", "pods_ended"];

@@ -3,13 +3,13 @@
 use std::{
     collections::BTreeMap,
     fmt, io,
-    sync::{mpsc, Mutex},
+    sync::{Mutex, mpsc},
 };
 
 use keelstone_checkers::{converged, credentials, epochs, growth, restored, truthful};
 use keelstone_env::bug::{Bug, LifecycleBug, TimingBug};
 
-use crate::{batch, hardware, lifecycle, shrink_plan, Plan, Plant, Scenario, Subject};
+use crate::{Plan, Plant, Scenario, Subject, batch, hardware, lifecycle, shrink_plan};
 
 /// Samples begin at seeds so far apart, so that none of them shares a seed with another.
 const SAMPLE_SEEDS: u64 = 10_000;

@@ -67,11 +67,7 @@ impl Hardware {
 
     /// The invariant that a missed bound breaks, if it is `healthy` on healthy hardware.
     pub fn invariant(self, healthy: &'static str) -> &'static str {
-        if self.is_slow() {
-            PROGRESS
-        } else {
-            healthy
-        }
+        if self.is_slow() { PROGRESS } else { healthy }
     }
 }
 

@@ -8,7 +8,7 @@ use keelstone_checkers::{
     fence::{FencedWrite, Trace},
     leadership::{Acting, Term},
 };
-use tracing::{field::Visit, Event, Subscriber};
+use tracing::{Event, Subscriber, field::Visit};
 use tracing_subscriber::layer::{Context, Layer};
 
 /// Where the leader elector's events come from.

@@ -40,6 +40,6 @@ pub use bugs::{Defect, Finding, Hunt};
 pub use options::{Options, Plant, Scenario};
 pub use plan::Plan;
 pub use report::Report;
-pub use run::{run, Ended};
-pub use shrink::{shrink, shrink_plan, write_case, Shrunk};
+pub use run::{Ended, run};
+pub use shrink::{Shrunk, shrink, shrink_plan, write_case};
 pub use subject::Subject;

@@ -7,7 +7,7 @@ use clap::{ArgGroup, Parser};
 use keelstone_allocator as _;
 use keelstone_env::bug::{LifecycleBug, TimingBug};
 use keelstone_sim::{
-    run, shrink_plan, write_case, Batch, Defect, Finding, Hunt, Options, Plan, Plant, Scenario, Subject,
+    Batch, Defect, Finding, Hunt, Options, Plan, Plant, Scenario, Subject, run, shrink_plan, write_case,
 };
 
 /// Deep futures of a debug build need more than a thread's usual stack.
@@ -178,11 +178,7 @@ fn sum_up(findings: std::io::Result<Vec<bool>>) -> ExitCode {
         Ok(findings) => {
             let found = findings.iter().filter(|is_found| **is_found).count();
             println!("{found} of {} known bugs were found in every sample", findings.len());
-            if found == findings.len() {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::FAILURE
-            }
+            if found == findings.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
     }
 }
@@ -255,11 +251,7 @@ fn many(arguments: &Arguments, subject: Subject, seeds: RangeInclusive<u64>) -> 
             );
             result.failures.iter().for_each(|failure| eprintln!("{failure}"));
             let missed = arguments.demand_all && !(points.is_empty() && sights.is_empty() && faults.is_empty());
-            if result.failures.is_empty() && !missed {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::FAILURE
-            }
+            if result.failures.is_empty() && !missed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
     }
 }

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-use keelstone_checkers::{commit_quorum, state_hash::StateHashes, terms::Terms, Violation};
+use keelstone_checkers::{Violation, commit_quorum, state_hash::StateHashes, terms::Terms};
 use keelstone_engine::{Engine, MemEngine, MemOptions};
 use keelstone_env::{ClientTls, Env, ServerTls};
 use keelstone_mvcc::Mvcc;
-use keelstone_raft::{constants::FEATURE_LEVEL, MemberChange, RaftNode, RaftStatus, Timing};
+use keelstone_raft::{MemberChange, RaftNode, RaftStatus, Timing, constants::FEATURE_LEVEL};
 use keelstone_store_server::{InitialMember, PeerTls, RunningStore, StateFolder, StoreConfig, StoreError};
 use keelstone_world::simulated_certificate;
 use tokio::sync::{mpsc, watch};

@@ -1,14 +1,14 @@
 //! Validates each run against the model (docs/concepts/model.md).
 
 use keelstone_backup::constants::EPOCH_REVISIONS;
-use keelstone_checkers::{objects::Change, Event, Violation};
+use keelstone_checkers::{Event, Violation, objects::Change};
 use keelstone_model::trace;
 use keelstone_raft::model::trace::{Event as MemberEvent, Process};
 
 use crate::{
+    Report,
     faults::{self, Act, Disk, Kind, Step},
     leaders::Leaders,
-    Report,
 };
 
 /// The faults after which a member may lack what it has acknowledged, and cannot know. With the last two, a clone may have

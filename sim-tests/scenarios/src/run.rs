@@ -3,18 +3,18 @@ use std::{fs::File, io::BufWriter, sync::Arc};
 use keelstone_checkers::Violation;
 use keelstone_env::bug;
 use keelstone_world::{Determinism, EventHash};
-use tracing_subscriber::{filter::Targets, layer::SubscriberExt, Layer};
+use tracing_subscriber::{Layer, filter::Targets, layer::SubscriberExt};
 
 use crate::{
+    Options, Plan, Plant, Report, Scenario,
     leaders::{self, Leaders},
     lifecycle, model, operator,
     points::Points,
     scratch::Scratch,
     simulation::Shared,
     stack, store,
-    subscriber::{hashed, EventsAlone},
+    subscriber::{EventsAlone, hashed},
     trace::Trace,
-    Options, Plan, Plant, Report, Scenario,
 };
 
 /// How a run ended.

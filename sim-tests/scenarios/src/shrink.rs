@@ -4,9 +4,8 @@
 use std::{io, path::Path};
 
 use crate::{
-    batch,
+    Options, batch,
     plan::{Knobs, Plan},
-    Options,
 };
 
 /// How a shrinking ended.

@@ -5,7 +5,7 @@ use std::{
 };
 
 use keelstone_checkers::Violation;
-use keelstone_world::{EventHash, Host, EPOCH_UNIX_S};
+use keelstone_world::{EPOCH_UNIX_S, EventHash, Host};
 use turmoil::Sim;
 
 use crate::{

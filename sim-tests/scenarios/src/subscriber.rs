@@ -1,8 +1,8 @@
 use keelstone_world::EventHash;
 use tracing::{
+    Event, Level, Metadata, Subscriber,
     span::{Attributes, Id, Record},
     subscriber::Interest,
-    Event, Level, Metadata, Subscriber,
 };
 use tracing_subscriber::filter::Targets;
 
@@ -36,11 +36,7 @@ fn is_of_leaders(metadata: &Metadata<'_>) -> bool {
 
 impl Subscriber for EventsAlone {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if self.enabled(metadata) {
-            Interest::always()
-        } else {
-            Interest::never()
-        }
+        if self.enabled(metadata) { Interest::always() } else { Interest::never() }
     }
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {

@@ -7,8 +7,8 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use serde_json::{json, Value};
-use tracing::{field::Visit, span, Event, Subscriber};
+use serde_json::{Value, json};
+use tracing::{Event, Subscriber, field::Visit, span};
 use tracing_subscriber::{
     layer::{Context, Layer},
     registry::LookupSpan,

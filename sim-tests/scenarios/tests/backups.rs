@@ -4,7 +4,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use keelstone_backup::{
-    archive::{plan, restore, Folder, MvccSource, Recorder, RecorderOptions, Target},
+    archive::{Folder, MvccSource, Recorder, RecorderOptions, Target, plan, restore},
     etcd::{About, Epoch, ImportPlace},
 };
 use keelstone_engine::MemEngine;

@@ -42,9 +42,5 @@ pub fn written(header: &Option<pb::ResponseHeader>) -> Outcome {
 /// How a compare-and-set ended that was answered so.
 pub fn compared(answer: &pb::TxnResponse) -> Outcome {
     let revision = revision(&answer.header);
-    if answer.succeeded {
-        Outcome::Written { revision }
-    } else {
-        Outcome::Refused { revision }
-    }
+    if answer.succeeded { Outcome::Written { revision } } else { Outcome::Refused { revision } }
 }

@@ -83,11 +83,7 @@ impl WallClock for SimClock {
         let offset_us = self.state().offset_us_at(now);
         let right = Duration::from_secs(EPOCH_UNIX_S) + now;
         let offset = Duration::from_micros(offset_us.unsigned_abs());
-        if offset_us < 0 {
-            right.saturating_sub(offset)
-        } else {
-            right + offset
-        }
+        if offset_us < 0 { right.saturating_sub(offset) } else { right + offset }
     }
 }
 

@@ -3,10 +3,10 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        atomic::{AtomicBool, Ordering::Relaxed},
         Arc, Mutex, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
     },
-    task::{ready, Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use futures::task::AtomicWaker;

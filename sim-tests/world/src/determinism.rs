@@ -4,7 +4,7 @@
 
 use std::cell::Cell;
 
-use crate::{random::splitmix64, EPOCH_UNIX_S};
+use crate::{EPOCH_UNIX_S, random::splitmix64};
 
 /// A monotonic clock that stands still: tokio adds virtual time to it.
 const MONOTONIC_S: i64 = 1_000;

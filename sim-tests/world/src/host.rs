@@ -1,7 +1,7 @@
 use std::{
     sync::{
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
         Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 use keelstone_env::{Env, Net, Offload, Random, Tls};
 
 use crate::{
-    clock::elapsed, connections::Connections, net::SimNet, tls::SimTls, x509_tls::X509Tls, Lan, SeededRandom, SimClock,
-    SimDisk, SyncTime,
+    Lan, SeededRandom, SimClock, SimDisk, SyncTime, clock::elapsed, connections::Connections, net::SimNet, tls::SimTls,
+    x509_tls::X509Tls,
 };
 
 /// The longest seeded delay of offloaded work on a healthy host, in microseconds.

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Listener, Net};
 
-use crate::net::{SimNet, REFUSAL_TIME};
+use crate::net::{REFUSAL_TIME, SimNet};
 
 /// How long Linux asks for an address that nobody has.
 const UNREACHABLE_TIME: Duration = Duration::from_secs(3);

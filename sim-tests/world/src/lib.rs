@@ -36,7 +36,7 @@ mod tls;
 #[cfg(not(madsim))]
 mod x509_tls;
 
-pub use clock::{SimClock, EPOCH_UNIX_S};
+pub use clock::{EPOCH_UNIX_S, SimClock};
 #[cfg(not(madsim))]
 pub use connections::Connections;
 #[cfg(not(madsim))]
@@ -52,4 +52,4 @@ pub use link::LinkSpeed;
 pub use random::SeededRandom;
 #[cfg(not(madsim))]
 pub use sync_time::SyncTime;
-pub use tls::{simulated_certificate, SimTls};
+pub use tls::{SimTls, simulated_certificate};

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::{Buf, BytesMut};
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 use turmoil::net::TcpStream;
 
 /// The bytes that a connection accepts ahead of the link; further writes wait.
@@ -246,7 +246,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::{clock::elapsed, Host};
+    use crate::{Host, clock::elapsed};
 
     /// 125,000 bytes a second.
     const KBIT_S: u64 = 1_000;

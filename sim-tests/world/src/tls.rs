@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream};
-use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const HELLO_BYTES_MAX: u32 = 64 << 10;

@@ -14,16 +14,16 @@ use keelstone_env::{
     WallClock,
 };
 use rustls_pki_types::{
-    pem::PemObject, AlgorithmIdentifier, CertificateDer, InvalidSignature, PrivateKeyDer, ServerName,
-    SignatureVerificationAlgorithm, UnixTime,
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm,
+    UnixTime, pem::PemObject,
 };
 use serde::{Deserialize, Serialize};
-use webpki::{anchor_from_trusted_cert, ring::ECDSA_P256_SHA256, EndEntityCert, KeyUsage};
+use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert, ring::ECDSA_P256_SHA256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::{
-    tls::{receive, send},
     SimClock,
+    tls::{receive, send},
 };
 
 // A run has thousands of handshakes with a few dozen certificates.

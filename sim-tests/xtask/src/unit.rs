@@ -86,32 +86,35 @@ fn run_all(programs: &[Program]) -> io::Result<usize> {
     let failed = Mutex::new(0);
     thread::scope(|scope| {
         for _ in 0..PROGRAMS_MAX {
-            scope.spawn(|| loop {
-                let taken = next.lock().unwrap_or_else(PoisonError::into_inner).next();
-                let Some((at, program)) = taken else { return };
-                let output = printed.join(at.to_string());
-                let begun = Instant::now();
-                let ended = run_one(program, &output);
-                // One lock for the count and the lines, so that no two programs' lines mix.
-                let mut failed = failed.lock().unwrap_or_else(PoisonError::into_inner);
-                println!(
-                    "{:>5} s  {}  {}",
-                    begun.elapsed().as_secs(),
-                    if ended.is_ok() { "ok    " } else { "FAILED" },
-                    program.name()
-                );
-                let output = String::from_utf8_lossy(&fs::read(&output).unwrap_or_default()).into_owned();
-                match ended {
-                    Ok(()) => {
-                        output.lines().filter(|line| line.starts_with("SKIPPED ")).for_each(|line| println!("{line}"))
+            scope.spawn(|| {
+                loop {
+                    let taken = next.lock().unwrap_or_else(PoisonError::into_inner).next();
+                    let Some((at, program)) = taken else { return };
+                    let output = printed.join(at.to_string());
+                    let begun = Instant::now();
+                    let ended = run_one(program, &output);
+                    // One lock for the count and the lines, so that no two programs' lines mix.
+                    let mut failed = failed.lock().unwrap_or_else(PoisonError::into_inner);
+                    println!(
+                        "{:>5} s  {}  {}",
+                        begun.elapsed().as_secs(),
+                        if ended.is_ok() { "ok    " } else { "FAILED" },
+                        program.name()
+                    );
+                    let output = String::from_utf8_lossy(&fs::read(&output).unwrap_or_default()).into_owned();
+                    match ended {
+                        Ok(()) => output
+                            .lines()
+                            .filter(|line| line.starts_with("SKIPPED "))
+                            .for_each(|line| println!("{line}")),
+                        Err(cause) => {
+                            *failed += 1;
+                            println!("{output}\n{}: {cause}", program.name());
+                        }
                     }
-                    Err(cause) => {
-                        *failed += 1;
-                        println!("{output}\n{}: {cause}", program.name());
+                    for (test, why) in ignored(&output) {
+                        keelstone_skip::defer(format!("{test} ({})", program.name()), why);
                     }
-                }
-                for (test, why) in ignored(&output) {
-                    keelstone_skip::defer(format!("{test} ({})", program.name()), why);
                 }
             });
         }

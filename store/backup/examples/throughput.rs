@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keelstone_backup::{
     archive::MvccSource,
-    etcd::{import, save, About, Epoch, EtcdFile, EtcdSnapshot, ImportPlace},
+    etcd::{About, Epoch, EtcdFile, EtcdSnapshot, ImportPlace, import, save},
 };
 use keelstone_engine::MemEngine;
 use keelstone_env::Env;

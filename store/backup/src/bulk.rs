@@ -3,7 +3,7 @@
 use std::{io, time::Duration};
 
 use keelstone_env::DiskFile;
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
 use crate::constants::{BULK_BYTES_PER_S_MAX, UNSYNCED_BYTES_MAX};
 

@@ -5,7 +5,7 @@ use keelstone_env::Env;
 use keelstone_etcd_api::{mvccpb::KeyValue, pb};
 use keelstone_mvcc::Mvcc;
 
-use crate::{constants::PAGE_KEYS_MAX, BackupError};
+use crate::{BackupError, constants::PAGE_KEYS_MAX};
 
 /// The keys and values of a restored state, for checks before the state is used.
 #[derive(Clone)]

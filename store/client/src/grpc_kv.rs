@@ -8,26 +8,27 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_env::{
-    fault::{self, Point},
     Backoff, ChannelOptions, ClientTls, Env,
+    fault::{self, Point},
 };
+use keelstone_etcd_api::ApiError;
 use keelstone_etcd_api::pb::{
     self, kv_client::KvClient, lease_client::LeaseClient, maintenance_client::MaintenanceClient,
     watch_client::WatchClient,
 };
-use keelstone_etcd_api::ApiError;
 use tokio::{
     sync::mpsc,
-    time::{timeout_at, Instant},
+    time::{Instant, timeout_at},
 };
-use tonic::{transport::Channel, Request, Response, Status};
+use tonic::{Request, Response, Status, transport::Channel};
 
 use crate::{
-    attempt::{judge, Verdict},
+    EtcdKv, KvError, WatchStream,
+    attempt::{Verdict, judge},
     constants::*,
-    login::{wants_new_token, Login, User},
+    login::{Login, User, wants_new_token},
     members::{Member, Members, Prefer},
-    watch, EtcdKv, KvError, WatchStream,
+    watch,
 };
 
 /// How [`GrpcKv`] reaches the members.

@@ -2,7 +2,7 @@ use std::pin::Pin;
 
 use async_trait::async_trait;
 use futures::Stream;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use tokio::sync::mpsc;
 
 /// Responses of one watch, in order. Ends after an error or a response with `canceled`.

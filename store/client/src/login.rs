@@ -4,13 +4,13 @@ use std::{
 };
 
 use keelstone_etcd_api::{
-    pb::{self, auth_client::AuthClient},
     ApiError,
+    pb::{self, auth_client::AuthClient},
 };
 use tonic::{
+    Status,
     metadata::{Ascii, MetadataValue},
     transport::Channel,
-    Status,
 };
 
 /// A user of the store and its password, which is never shown.

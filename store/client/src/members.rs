@@ -2,21 +2,21 @@ use std::{
     collections::BTreeSet,
     io,
     sync::{
-        atomic::{AtomicUsize, Ordering::Relaxed},
         Arc, Weak,
+        atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use futures::future::join_all;
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::pb::{self, maintenance_client::MaintenanceClient};
 use tokio::{sync::watch, time::timeout};
-use tonic::{transport::Channel, Request};
+use tonic::{Request, transport::Channel};
 
 use crate::{
     constants::*,
-    login::{wants_new_token, Login},
+    login::{Login, wants_new_token},
 };
 
 /// The members that a call goes to first.

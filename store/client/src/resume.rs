@@ -6,8 +6,8 @@ use keelstone_env::Backoff;
 use keelstone_etcd_api::{mvccpb::Event, pb};
 
 use crate::{
-    constants::{BACKOFF_MS_MAX, BACKOFF_MS_MIN},
     EtcdKv, KvError, WatchStream,
+    constants::{BACKOFF_MS_MAX, BACKOFF_MS_MIN},
 };
 
 /// A watch that goes on at another member when its own goes away: each event once, in order, none left out. It ends

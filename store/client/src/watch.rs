@@ -1,13 +1,13 @@
 use futures::StreamExt;
 use keelstone_env::fault::{self, Point};
 use keelstone_etcd_api::{
-    pb::{self, watch_client::WatchClient, watch_request::RequestUnion},
     ApiError,
+    pb::{self, watch_client::WatchClient, watch_request::RequestUnion},
 };
 use tokio::sync::{mpsc, watch};
-use tonic::{transport::Channel, Request, Status, Streaming};
+use tonic::{Request, Status, Streaming, transport::Channel};
 
-use crate::{attempt::judge, constants::WATCH_REQUESTS_MAX, KvError, WatchStream};
+use crate::{KvError, WatchStream, attempt::judge, constants::WATCH_REQUESTS_MAX};
 
 /// A watch that one member has confirmed.
 pub(crate) struct OpenWatch {

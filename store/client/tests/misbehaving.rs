@@ -3,16 +3,16 @@
 use std::{
     pin::Pin,
     sync::{
-        atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
         Arc, Mutex,
+        atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
     },
     time::Duration,
 };
 
 use futures::{Stream, StreamExt};
-use keelstone_env::{incoming, Env};
+use keelstone_env::{Env, incoming};
 use keelstone_etcd_api::{
-    mvccpb,
+    ApiError, mvccpb,
     pb::{
         self,
         kv_server::{Kv, KvServer},
@@ -20,9 +20,8 @@ use keelstone_etcd_api::{
         watch_request::RequestUnion,
         watch_server::{Watch, WatchServer},
     },
-    ApiError,
 };
-use keelstone_store_client::{constants::READ_ATTEMPT_MS_MAX, resume, EtcdKv, GrpcKv, GrpcKvOptions, KvError};
+use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions, KvError, constants::READ_ATTEMPT_MS_MAX, resume};
 use tokio::{sync::watch, time::Instant};
 use tonic::{Request, Response, Status, Streaming};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::Etcd;
 use futures::StreamExt;
 use keelstone_env::Env;
-use keelstone_etcd_api::{mvccpb::event::EventType, pb, ApiError};
+use keelstone_etcd_api::{ApiError, mvccpb::event::EventType, pb};
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions, KvError, WatchStream};
 
 fn client(endpoints: &[String]) -> GrpcKv {

@@ -3,18 +3,18 @@ use std::{
     io,
     path::Path,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
     },
 };
 
 use bytes::{Bytes, BytesMut};
 use keelstone_engine::{
-    Batch, Column, Direction, Engine, EngineError, Page, RangeRequest, Snapshot, Write, PAGE_BYTES_MAX,
+    Batch, Column, Direction, Engine, EngineError, PAGE_BYTES_MAX, Page, RangeRequest, Snapshot, Write,
 };
 use rocksdb::{
-    Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DBRawIteratorWithThreadMode, ErrorKind, FlushOptions,
-    ReadOptions, WriteBatch, WriteOptions, DB, DEFAULT_COLUMN_FAMILY_NAME,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBRawIteratorWithThreadMode,
+    DEFAULT_COLUMN_FAMILY_NAME, ErrorKind, FlushOptions, ReadOptions, WriteBatch, WriteOptions,
 };
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
@@ -22,9 +22,9 @@ use tokio::{
 };
 
 use crate::{
+    RocksOptions,
     constants::{PAGE_CHUNK_BYTES, SPACE_POLL_INTERVAL},
     snapshot::RocksSnapshot,
-    RocksOptions,
 };
 
 /// An [`Engine`] on RocksDB.

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keelstone_engine::{Column, EngineError, Page, RangeRequest, Snapshot};
-use rocksdb::{ReadOptions, SnapshotWithThreadMode, DB};
+use rocksdb::{DB, ReadOptions, SnapshotWithThreadMode};
 
 use crate::engine::{column_handle, error, read_page};
 

@@ -2,7 +2,7 @@
 
 use std::{os::unix::fs::FileExt, path::Path, sync::Arc};
 
-use keelstone_engine::{conformance, Batch, Column, Direction, Engine, EngineError, RangeRequest};
+use keelstone_engine::{Batch, Column, Direction, Engine, EngineError, RangeRequest, conformance};
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
 
 #[test]

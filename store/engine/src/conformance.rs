@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Batch, Column, Direction, Engine, Page, RangeRequest, PAGE_BYTES_MAX};
+use crate::{Batch, Column, Direction, Engine, PAGE_BYTES_MAX, Page, RangeRequest};
 
 /// Opens the engine at one place, again and again.
 pub type Site = Box<dyn Fn() -> Arc<dyn Engine>>;

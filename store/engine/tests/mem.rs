@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
-use keelstone_engine::{conformance, Batch, Column, Engine, EngineError, MemEngine, MemOptions};
+use keelstone_engine::{Batch, Column, Engine, EngineError, MemEngine, MemOptions, conformance};
 use keelstone_env::Env;
 
 fn open(dir: &Path) -> Result<MemEngine, EngineError> {

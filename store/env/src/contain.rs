@@ -6,7 +6,7 @@
 use std::{
     any::Any,
     future::Future,
-    panic::{catch_unwind, resume_unwind, AssertUnwindSafe},
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
 };
 
 use futures::FutureExt;

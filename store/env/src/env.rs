@@ -8,7 +8,7 @@ use tokio::{task::JoinHandle, time::Instant};
 
 #[cfg(not(madsim))]
 use crate::os;
-use crate::{following::FollowingTls, Disk, Net, Offload, Random, Tls, TlsFiles};
+use crate::{Disk, Net, Offload, Random, Tls, TlsFiles, following::FollowingTls};
 
 /// The wall clock, for timestamps that people read. Never for measuring a duration.
 pub trait WallClock: Send + Sync + 'static {

@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use futures::{stream, Stream};
+use futures::{Stream, stream};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tonic::transport::{server::Connected, Channel, Endpoint};
+use tonic::transport::{Channel, Endpoint, server::Connected};
 
-use crate::{hedged, BoxedIo, Env, Identity, Listener, TlsAcceptor, TlsConnector};
+use crate::{BoxedIo, Env, Identity, Listener, TlsAcceptor, TlsConnector, hedged};
 
 /// Connections in their TLS handshake at one time; more wait in the kernel's queue.
 pub const HANDSHAKES_MAX: usize = 256;

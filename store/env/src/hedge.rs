@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    future::{poll_fn, Future},
+    future::{Future, poll_fn},
     pin::Pin,
     task::{Context, Poll},
     time::Duration,
@@ -43,7 +43,7 @@ fn poll_all<T>(open: &mut VecDeque<Pin<Box<impl Future<Output = Option<T>>>>>, c
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{sleep, timeout, Instant};
+    use tokio::time::{Instant, sleep, timeout};
 
     use super::*;
 

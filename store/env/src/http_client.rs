@@ -3,8 +3,8 @@
 use std::{error::Error, fmt::Display, future::Future, io, iter::successors, pin::pin};
 
 use futures::{
-    future::{BoxFuture, Fuse},
     FutureExt,
+    future::{BoxFuture, Fuse},
 };
 use http::{Request, Response};
 use http_body_util::BodyExt;
@@ -99,7 +99,7 @@ fn cause(error: hyper::Error) -> io::Error {
 mod tests {
     use bytes::Bytes;
     use http_body_util::Empty;
-    use tokio::io::{duplex, AsyncReadExt, AsyncWriteExt};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     use super::*;
 

@@ -40,26 +40,26 @@ mod tls;
 mod tls_policy;
 
 pub use backoff::Backoff;
-pub use contain::{contain, contained, Panicked};
+pub use contain::{Panicked, contain, contained};
 pub use cost::Cost;
 pub use disk::{Disk, DiskFile, DiskLock, OpenMode};
 pub use env::{Env, WallClock};
 pub use file_hooks::FileHooks;
-pub use followed_files::{follow_files, unusable_file, FileContents};
-pub use following::{following_acceptor, following_connector, TlsFiles, TLS_FILES_INTERVAL};
+pub use followed_files::{FileContents, follow_files, unusable_file};
+pub use following::{TLS_FILES_INTERVAL, TlsFiles, following_acceptor, following_connector};
 #[cfg(madsim)]
 pub use grpc::Tasks;
 pub use grpc::{
-    channel, dial, incoming, unix_channel, ChannelOptions, GrpcPeer, GrpcStream, HANDSHAKES_MAX, HANDSHAKE_MS_MAX,
+    ChannelOptions, GrpcPeer, GrpcStream, HANDSHAKE_MS_MAX, HANDSHAKES_MAX, channel, dial, incoming, unix_channel,
 };
-pub use hedge::{hedged, HEDGES_MAX};
+pub use hedge::{HEDGES_MAX, hedged};
 pub use http_client::HttpClient;
 pub use net::{BoxedIo, Io, Listener, Net};
 pub use offload::Offload;
 #[cfg(not(madsim))]
-pub use one_task::{one_task, Calls, GatheredIo, OneTask, Turns, UNWRITTEN_BYTES_MAX};
+pub use one_task::{Calls, GatheredIo, OneTask, Turns, UNWRITTEN_BYTES_MAX, one_task};
 #[cfg(not(madsim))]
-pub use os::{eventually, eventually_blocking, lower_thread_priority, private, process_stats, ProcessStats};
+pub use os::{ProcessStats, eventually, eventually_blocking, lower_thread_priority, private, process_stats};
 pub use random::Random;
 pub use revocation::Revocations;
 pub use tls::{

@@ -15,14 +15,14 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        atomic::{AtomicBool, AtomicU8, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU8, Ordering},
     },
-    task::{ready, Context, Poll, Wake, Waker},
+    task::{Context, Poll, Wake, Waker, ready},
 };
 
 use bytes::{Buf, BytesMut};
-use futures::{future::BoxFuture, stream::FuturesUnordered, task::AtomicWaker, Stream};
+use futures::{Stream, future::BoxFuture, stream::FuturesUnordered, task::AtomicWaker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::BoxedIo;

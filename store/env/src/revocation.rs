@@ -14,8 +14,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use futures::future::{maybe_done, BoxFuture, FutureExt, MaybeDone};
-use rustls_pki_types::{pem::PemObject, CertificateDer, CertificateRevocationListDer};
+use futures::future::{BoxFuture, FutureExt, MaybeDone, maybe_done};
+use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, pem::PemObject};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::watch,
@@ -25,7 +25,7 @@ use x509_parser::{
     prelude::{CertificateRevocationList, FromDer, X509Certificate},
 };
 
-use crate::{follow_files, unusable_file, BoxedIo, Env};
+use crate::{BoxedIo, Env, follow_files, unusable_file};
 
 /// The serial numbers of revoked certificates, by the name of their issuer.
 #[derive(Debug, Default)]

@@ -6,22 +6,22 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        atomic::{AtomicUsize, Ordering::SeqCst},
         Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
     },
     task::{Context, Poll},
 };
 
 use bytes::Bytes;
-use futures::future::{join_all, BoxFuture};
+use futures::future::{BoxFuture, join_all};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, client::conn::http2 as client, server::conn::http2 as server, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use keelstone_env::{one_task, BoxedIo, Env, Io, UNWRITTEN_BYTES_MAX};
+use keelstone_env::{BoxedIo, Env, Io, UNWRITTEN_BYTES_MAX, one_task};
 use tokio::{
-    io::{duplex, AsyncRead, AsyncWrite, DuplexStream, ReadBuf},
-    sync::{oneshot, Semaphore},
+    io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex},
+    sync::{Semaphore, oneshot},
 };
 
 /// Counts writes, and fails those after `broken_after`.

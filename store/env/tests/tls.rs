@@ -4,9 +4,9 @@
 
 use std::{fs, io, process::Command, sync::Arc, time::Duration};
 
-use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor, TlsConnector, TlsFiles, TlsVersion, TLS_FILES_INTERVAL};
+use keelstone_env::{ClientTls, Env, ServerTls, TLS_FILES_INTERVAL, TlsAcceptor, TlsConnector, TlsFiles, TlsVersion};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const VERSIONS: [TlsVersion; 2] = [TlsVersion::Tls12, TlsVersion::Tls13];
@@ -295,10 +295,9 @@ async fn a_revoked_certificate_is_refused_also_in_a_resumed_session_and_its_conn
         change(&format!("{of_bob}{of_ann}")).await;
         assert!(reading.is_finished() && writer.write_u8(1).await.is_err());
         change("damaged").await;
-        assert!(env
-            .tls()
-            .server(&folder.server("server", "ca", version))
-            .is_err_and(|e| e.to_string().contains("ca.crl")));
+        assert!(
+            env.tls().server(&folder.server("server", "ca", version)).is_err_and(|e| e.to_string().contains("ca.crl"))
+        );
         assert_eq!(meet(&*server, false, &*resuming[0]).await, Seen::Refused);
         assert_eq!(meet(&*server, true, &*resuming[1]).await, Seen::Untrusted);
         assert_eq!(meet(&*server, false, &*ann()).await, Seen::Refused);

@@ -4,7 +4,7 @@ use std::{
     task::{Context, Poll},
 };
 
-pub use madsim::time::{error, sleep, sleep_until, Duration, Instant, Sleep};
+pub use madsim::time::{Duration, Instant, Sleep, error, sleep, sleep_until};
 
 /// A future with an end, as tokio's: the future is asked first.
 pub struct Timeout<F> {

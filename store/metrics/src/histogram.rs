@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use prometheus::{core::Metric as _, proto, HistogramOpts};
+use prometheus::{HistogramOpts, core::Metric as _, proto};
 
 use crate::Value;
 

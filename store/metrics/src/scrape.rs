@@ -4,8 +4,8 @@ use std::{
 };
 
 use prometheus::{
-    proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType},
     TextEncoder,
+    proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType},
 };
 
 /// One answer to `/metrics` in the making. Samples may come in any order.

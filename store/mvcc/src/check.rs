@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use keelstone_etcd_api::{
-    pb::{self, request_op::Request},
     ApiError,
+    pb::{self, request_op::Request},
 };
 
 use crate::{constants, range_bounds::RangeBounds};

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 
 use crate::auth::{AuthCommand, Caller};
 

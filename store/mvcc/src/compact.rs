@@ -14,11 +14,11 @@ use keelstone_engine::{Batch, Column, Direction, RangeRequest};
 use keelstone_env::bug::{self, Bug};
 
 use crate::{
-    index::{is_listed, rows, Index, Version},
+    MvccError,
+    index::{Index, Version, is_listed, rows},
     load,
     record::{self, Revision, SWEPT_KEY},
     shared::Shared,
-    MvccError,
 };
 
 /// How far the removal has come. Local to this member: no part of the replicated state.

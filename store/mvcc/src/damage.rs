@@ -1,6 +1,6 @@
 use std::sync::{
-    atomic::{AtomicBool, Ordering::Relaxed},
     Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
 };
 
 use keelstone_etcd_api::pb;

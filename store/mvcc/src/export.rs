@@ -7,12 +7,12 @@ use keelstone_engine::{Column, Direction, RangeRequest};
 use keelstone_etcd_api::{mvccpb, pb};
 
 use crate::{
+    Applied, LeaseInfo, Mvcc, MvccError,
     auth::{AuthContent, AuthKey},
     load,
-    record::{self, LeaseRecord, Revision, StateRecord, DATA_COLUMNS, FORMAT_VERSION, FORMAT_VERSION_WITHOUT_INDEX},
+    record::{self, DATA_COLUMNS, FORMAT_VERSION, FORMAT_VERSION_WITHOUT_INDEX, LeaseRecord, Revision, StateRecord},
     snapshot::{Chunk, Installer, Pair},
     view::View,
-    Applied, LeaseInfo, Mvcc, MvccError,
 };
 
 /// One change in history. A deletion has a key and version 0.

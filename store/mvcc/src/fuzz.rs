@@ -9,10 +9,10 @@ use keelstone_etcd_api::{authpb, pb};
 use proptest::{collection::vec, prelude::*, sample::Index};
 
 use crate::{
-    record::{StateRecord, DATA_COLUMNS, FORMAT_VERSION},
-    snapshot::{Chunk, Pair},
     Applied, AuthChange, AuthCommand, Command, Entry, Moment, Mvcc, MvccError, MvccOptions, Op, Payload, WatchBatch,
     WatchSpec,
+    record::{DATA_COLUMNS, FORMAT_VERSION, StateRecord},
+    snapshot::{Chunk, Pair},
 };
 
 /// In front of each chunk.

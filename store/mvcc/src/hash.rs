@@ -5,8 +5,8 @@ use keelstone_engine::Column;
 use keelstone_etcd_api::ApiError;
 
 use crate::{
-    export::etcd_revision, load, read, record, record::Revision, shared::Shared, view::View, MvccError, RangeBounds,
-    Row,
+    MvccError, RangeBounds, Row, export::etcd_revision, load, read, record, record::Revision, shared::Shared,
+    view::View,
 };
 
 /// The name of etcd's bucket, with which its hash begins.

@@ -45,13 +45,13 @@ pub use damage::is_quarantined;
 #[allow(deprecated, reason = "released")]
 pub use defect::{Defect, PutIn};
 pub use error::MvccError;
-pub use export::{etcd_revision, Export, Import, ImportHead, Row, ETCD_DELETION_MARK, ETCD_REVISION_BYTES};
+pub use export::{ETCD_DELETION_MARK, ETCD_REVISION_BYTES, Export, Import, ImportHead, Row, etcd_revision};
 pub use lease::{LeaseEvent, LeaseInfo, LeaseObserver};
 pub use mvcc::Mvcc;
 pub use options::MvccOptions;
 pub use range_bounds::RangeBounds;
 pub use read::EncodedRange;
-pub use reads::{txn_writes, Reads};
+pub use reads::{Reads, txn_writes};
 pub use snapshot::{Installer, Pinned};
 pub use stream::RangeChunks;
 pub use watch::{Activity, WatchBatch, WatchSpec, Watcher};

@@ -7,14 +7,14 @@ use keelstone_engine::{Batch, Column, Direction, Engine, EngineError, RangeReque
 use prost::Message;
 
 use crate::{
+    MvccError,
     auth::AuthKey,
-    index::{self, rows, Bucket},
+    index::{self, Bucket, rows},
     record::{
-        self, generation_bounds, LeaseRecord, StateRecord, DATA_COLUMNS, FORMAT_VERSION_WITHOUT_INDEX,
-        FORMAT_VERSION_WITHOUT_LINKS, STATE_KEY, SWEPT_KEY,
+        self, DATA_COLUMNS, FORMAT_VERSION_WITHOUT_INDEX, FORMAT_VERSION_WITHOUT_LINKS, LeaseRecord, STATE_KEY,
+        SWEPT_KEY, StateRecord, generation_bounds,
     },
     view::View,
-    MvccError,
 };
 
 /// The state record, if one was ever written.

@@ -1,23 +1,22 @@
-use std::sync::{atomic::Ordering, Arc};
+use std::sync::{Arc, atomic::Ordering};
 
 use bytes::Bytes;
 use keelstone_engine::Engine;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use tokio::sync::watch as notify;
 
 use crate::{
-    apply,
+    Applied, AuthStatus, AuthView, Caller, EncodedRange, Entry, LeaseInfo, MvccError, MvccOptions, Op, RangeChunks,
+    Reads, Reply, apply,
     auth::Access,
     compact, hash,
     lease::LeaseObserver,
     quota, read,
-    record::{StateRecord, FORMAT_VERSION, STATE_KEY},
+    record::{FORMAT_VERSION, STATE_KEY, StateRecord},
     shared::Shared,
     snapshot::{Installer, Pinned},
     txn,
     watch::{Activity, WatchSpec, Watcher},
-    Applied, AuthStatus, AuthView, Caller, EncodedRange, Entry, LeaseInfo, MvccError, MvccOptions, Op, RangeChunks,
-    Reads, Reply,
 };
 
 /// The state machine. Readers never wait for a writer.

@@ -6,19 +6,18 @@ use bytes::Bytes;
 use keelstone_engine::{Column, EngineError};
 use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::{
-    mvccpb,
+    ApiError, mvccpb,
     pb::{
         self,
         range_request::{SortOrder, SortTarget},
     },
-    ApiError,
 };
 
 use crate::{
+    MvccError, RangeBounds,
     constants::{RANGE_KEY_OVERHEAD_BYTES, VALUES_PAGE, VALUES_PAGE_BYTES},
     index::{Index, Version},
     record::{self, Revision},
-    MvccError, RangeBounds,
 };
 
 /// Reserves memory before a response grows by that many bytes; an error ends the read.
@@ -190,11 +189,7 @@ fn show_earlier(index: Index<'_>, keys: &mut [(Bytes, Version)]) -> Result<(), R
 
 /// The revision that a range reads.
 fn at(index: Index<'_>, request: &pb::RangeRequest) -> i64 {
-    if request.revision > 0 && !bug::planted(Bug::PresentForPast) {
-        request.revision
-    } else {
-        index.revision
-    }
+    if request.revision > 0 && !bug::planted(Bug::PresentForPast) { request.revision } else { index.revision }
 }
 
 fn limit(request: &pb::RangeRequest) -> usize {

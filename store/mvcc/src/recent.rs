@@ -3,8 +3,8 @@
 //! the engine.
 
 use std::sync::{
-    atomic::{AtomicUsize, Ordering::Relaxed},
     Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+    atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
 use bytes::{Buf, Bytes};

@@ -1,21 +1,21 @@
 use std::sync::{
-    atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     Arc, Mutex, MutexGuard, PoisonError, RwLock,
+    atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
 };
 
 use keelstone_engine::{Batch, Engine, EngineError};
 use keelstone_env::bug::{self, Bug};
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use tokio::sync::watch;
 
 use crate::{
+    LeaseEvent, MvccError, MvccOptions,
     auth::{Access, AuthStatus, Caller},
     compact::Sweep,
     lease::LeaseObserver,
     load, read, record,
     view::View,
     watch::Hub,
-    LeaseEvent, MvccError, MvccOptions,
 };
 
 /// The state that the handles (store, watchers, installers) share.

@@ -1,10 +1,10 @@
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
-use keelstone_engine::{Batch, Column, Direction, EngineError, Page, RangeRequest, Snapshot, PAGE_BYTES_MAX};
+use keelstone_engine::{Batch, Column, Direction, EngineError, PAGE_BYTES_MAX, Page, RangeRequest, Snapshot};
 
 use crate::{
-    index::{rows, Version},
+    index::{Version, rows},
     recent::{Note, Recent},
     record::{self, Revision},
 };

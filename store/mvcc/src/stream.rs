@@ -2,21 +2,20 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use keelstone_etcd_api::{
-    mvccpb,
+    ApiError, mvccpb,
     pb::{
         self,
         range_request::{SortOrder, SortTarget},
     },
-    ApiError,
 };
 
 use crate::{
+    RangeBounds,
     constants::STREAM_PAGE_KEYS,
     index::Version,
     load,
     read::{self, ReadError},
     view::View,
-    RangeBounds,
 };
 
 /// A range that is read a chunk at a time, from one moment of the store whatever happens meanwhile. The chunks

@@ -5,21 +5,21 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 use keelstone_etcd_api::{
+    ApiError,
     pb::{
         self,
         compare::{CompareResult, CompareTarget, TargetUnion},
         request_op::Request,
         response_op::Response,
     },
-    ApiError,
 };
 
 use crate::{
-    auth::{check_read_txn, Caller},
-    index::{Index, Version},
-    read::{self, header, Admit, ReadError},
-    view::View,
     MvccError, RangeBounds,
+    auth::{Caller, check_read_txn},
+    index::{Index, Version},
+    read::{self, Admit, ReadError, header},
+    view::View,
 };
 
 /// The branch that a txn takes.

@@ -3,16 +3,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use keelstone_engine::Snapshot;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 
 use crate::{
+    Applied, LeaseInfo,
     auth::AuthState,
     damage::Damage,
     index::{Index, KeyCounts},
     read::ReadError,
     recent::Recent,
-    record::{StateRecord, FORMAT_VERSION_WITHOUT_LINKS},
-    Applied, LeaseInfo,
+    record::{FORMAT_VERSION_WITHOUT_LINKS, StateRecord},
 };
 
 /// The whole state at one applied index: what is small, and a snapshot of the engine with the rest. Cloning is

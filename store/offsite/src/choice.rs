@@ -5,7 +5,7 @@ use keelstone_backup::{
     constants::EPOCH_REVISIONS,
 };
 
-use crate::{constants::SAME_MOMENT_MS, manifest::Reach, RemoteBackup};
+use crate::{RemoteBackup, constants::SAME_MOMENT_MS, manifest::Reach};
 
 /// Why no copy is chosen.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,17 +3,18 @@
 use std::path::{Path, PathBuf};
 
 use keelstone_backup::{
+    BackupError,
     archive::{Folder, Survey, Target},
-    write_in_steps, BackupError,
+    write_in_steps,
 };
-use keelstone_env::{bug::LifecycleBug, OpenMode};
+use keelstone_env::{OpenMode, bug::LifecycleBug};
 
 use crate::{
-    choice::{choose, key_sources, lineage, NoChoice},
+    OffsiteError, Remote, RemoteBackup,
+    choice::{NoChoice, choose, key_sources, lineage},
     constants::{DOWNLOAD_TRIES, SAME_MOMENT_MS},
     manifest::{Content, File, Manifest, Reach},
     scan::KEYS,
-    OffsiteError, Remote, RemoteBackup,
 };
 
 /// Takes lines of progress, for people.

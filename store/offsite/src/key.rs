@@ -14,8 +14,8 @@ use std::fmt;
 
 use keelstone_env::Env;
 use ring::{
-    aead::{Aad, LessSafeKey, Nonce, UnboundKey, AES_256_GCM, MAX_TAG_LEN, NONCE_LEN},
-    hkdf::{Prk, Salt, HKDF_SHA256},
+    aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce, UnboundKey},
+    hkdf::{HKDF_SHA256, Prk, Salt},
 };
 
 const MAGIC: &[u8; 7] = b"KSSEAL\0";

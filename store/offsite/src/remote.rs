@@ -2,16 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use keelstone_backup::archive::{format_time, Target};
+use keelstone_backup::archive::{Target, format_time};
 use keelstone_env::Env;
 
 use crate::{
+    Bucket, Key, Object, OffsiteError, TrialCheck,
     bucket::is_plain,
     choice::{choose, has_expired},
     constants::MANIFEST_BYTES_MAX,
     key::SEAL_BYTES,
     manifest::{Manifest, VERSION},
-    Bucket, Key, Object, OffsiteError, TrialCheck,
 };
 
 pub(crate) const MANIFEST: &str = "manifest";

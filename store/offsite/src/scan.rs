@@ -8,15 +8,15 @@ use std::{
 };
 
 use keelstone_backup::{
-    archive::{read_progress, Folder, Frame, Full, Lineage, SegmentName, SegmentReader},
     BackupError,
+    archive::{Folder, Frame, Full, Lineage, SegmentName, SegmentReader, read_progress},
 };
 use keelstone_env::{DiskFile, Env, OpenMode};
-use ring::digest::{digest, SHA256};
+use ring::digest::{SHA256, digest};
 
 use crate::{
     constants::PIECE_BYTES_MAX,
-    manifest::{cut, log_name, Content, File, Log},
+    manifest::{Content, File, Log, cut, log_name},
 };
 
 /// The folder, inside a backup folder, of small files that a restore needs beside the store.

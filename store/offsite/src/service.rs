@@ -8,19 +8,19 @@ use std::{
 };
 
 use keelstone_backup::{
-    archive::{Folder, RecorderOptions},
     BackupError,
+    archive::{Folder, RecorderOptions},
 };
 use keelstone_env::Backoff;
 use keelstone_metrics::Scrape;
 use keelstone_mvcc::Mvcc;
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::{
+    Digest, OffsiteError, Remote, RemoteBackup, Scratch,
     constants::{COMPLAINT_INTERVAL, DEPARTED_KEPT_MIN, EXPIRY_INTERVAL, TRIAL_RETRY_PAUSE, TRIAL_RETRY_PAUSE_MIN},
     upload::{Round, Uploader},
-    Digest, OffsiteError, Remote, RemoteBackup, Scratch,
 };
 
 /// The settings of a master's off-site backup.

@@ -9,9 +9,9 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use keelstone_backup::{
+    BackupError, Contents,
     archive::{self, Folder, Target},
     etcd::{Epoch, ImportPlace},
-    BackupError, Contents,
 };
 use keelstone_engine::Engine;
 use keelstone_etcd_api::{mvccpb::KeyValue, pb};
@@ -20,10 +20,10 @@ use keelstone_store_client::EtcdKv;
 use ring::digest::{Context, SHA256};
 
 use crate::{
+    OffsiteError, Remote, RemoteBackup,
     constants::{DIGEST_CHUNK_BYTES, DIGEST_PAGE_KEYS, TRIAL_SPACE_FACTOR},
     manifest::Manifest,
     scan::KEYS,
-    OffsiteError, Remote, RemoteBackup,
 };
 
 /// The place of a trial restore.

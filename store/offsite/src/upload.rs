@@ -6,18 +6,19 @@ use std::{
 };
 
 use keelstone_backup::{
+    BackupError,
     archive::{Folder, Target},
-    throttle, BackupError,
+    throttle,
 };
 use tokio::time::Instant;
 
 use crate::{
+    KeyError, OffsiteError, Remote,
     constants::{AUDIT_INTERVAL, TURN},
     key::SEAL_BYTES,
     manifest::Manifest,
-    remote::{dir_of, MANIFEST},
+    remote::{MANIFEST, dir_of},
     scan::{Scanner, Upload},
-    KeyError, OffsiteError, Remote,
 };
 
 /// The writer of a copy. A round may fail or be dropped anywhere; the next one goes on from there.

@@ -5,43 +5,43 @@ use std::{
     future::Future,
     io,
     sync::{
-        atomic::{AtomicBool, AtomicU64, Ordering},
         Arc, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use keelstone_env::{
-    bug::{self, Bug},
     DiskLock, Env,
+    bug::{self, Bug},
 };
 use keelstone_mvcc::Mvcc;
 use keelstone_wal::Wal;
 use openraft::{async_runtime::WatchReceiver, errors::ClientWriteError, raft::WriteOption, raft::WriteResult};
 use tokio::{
-    sync::{watch, Mutex},
+    sync::{Mutex, watch},
     time::Instant,
 };
 
 use crate::{
+    MemberInfo, RaftConfig, RaftError, RaftStatus,
     failover::candidacy::Candidacy,
     leader::lease_clocks::LeaseClocks,
     log::{
         gate::Gate,
-        log_store::{saved_vote, LogStore},
+        log_store::{LogStore, saved_vote},
         outcome::Outcome,
     },
     members::data_dir::DataOwner,
     model::trace::{Event, Process},
     state::{
         repair::StateKeeper,
-        state_machine::{applied_in, Progress},
+        state_machine::{Progress, applied_in},
         transfer::Transfers,
     },
     transport::{client::Client, convert, peers::Peers},
-    types::{log_id, Fatal, LogId, Proposal, Raft, StoredMembership, TypeConfig},
-    MemberInfo, RaftConfig, RaftError, RaftStatus,
+    types::{Fatal, LogId, Proposal, Raft, StoredMembership, TypeConfig, log_id},
 };
 
 pub(crate) struct Core {

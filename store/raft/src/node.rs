@@ -2,14 +2,14 @@ use std::{
     collections::BTreeMap,
     io,
     sync::{
-        atomic::{AtomicBool, AtomicU64, Ordering},
         Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use keelstone_env::fault::{self, Point};
 use keelstone_env::Env;
+use keelstone_env::fault::{self, Point};
 use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::{Caller, Command, LeaseInfo, Mvcc, Op, Response};
 use keelstone_wal::{Wal, WalOptions};
@@ -22,13 +22,14 @@ use tokio::{
 };
 
 use crate::{
+    MemberChange, MemberChanged, MemberInfo, RaftConfig, RaftError, RaftStatus,
     constants::{APPEND_ENTRIES_MAX, APPLY_BATCH_MAX, PROPOSALS_QUEUED_MAX},
-    core::{last_log_id, Core, Leader},
+    core::{Core, Leader, last_log_id},
     failover::{candidacy::Candidacy, election, timer},
     leader::{follow, heartbeat, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime},
     log::{
         gate::Gate,
-        log_store::{saved_vote, LogStore},
+        log_store::{LogStore, saved_vote},
         maintenance,
         proposer::{Pending, Proposer},
     },
@@ -45,7 +46,7 @@ use crate::{
         refill,
         repair::{self, StateKeeper},
         snapshot, state_check,
-        state_machine::{applied_in, Progress, StateMachine},
+        state_machine::{Progress, StateMachine, applied_in},
         transfer::{Receiving, Transfers},
     },
     transport::{
@@ -54,7 +55,6 @@ use crate::{
         service::{self, PeerService},
     },
     types::Raft,
-    MemberChange, MemberChanged, MemberInfo, RaftConfig, RaftError, RaftStatus,
 };
 
 /// The pause before a call about a lease is retried with the same leader.
@@ -314,7 +314,7 @@ impl RaftNode {
             match core.leader(deadline).await? {
                 Leader::Here => match self.lease_here(id, renew, deadline).await {
                     Ok(lease) => {
-                        return Ok(lease.map(|(remaining, granted_s)| (service::seconds(remaining), granted_s)))
+                        return Ok(lease.map(|(remaining, granted_s)| (service::seconds(remaining), granted_s)));
                     }
                     Err(RaftError::NoLeader) if core.env.now() < deadline => {}
                     Err(error) => return Err(error),

@@ -3,7 +3,7 @@
 use std::{future::Future, time::Duration};
 
 use keelstone_env::fault;
-use openraft::{impls::TokioRuntime, AsyncRuntime, OptionalSend};
+use openraft::{AsyncRuntime, OptionalSend, impls::TokioRuntime};
 
 /// openraft's tokio runtime, but its tasks are [`fault::overtaken`], as all of [`keelstone_env::Env::spawn`] are.
 #[derive(Debug)]

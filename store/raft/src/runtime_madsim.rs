@@ -2,7 +2,7 @@
 
 use std::{fmt, future::Future, time::Duration};
 
-use openraft::{impls::TokioRuntime, AsyncRuntime, OptionalSend};
+use openraft::{AsyncRuntime, OptionalSend, impls::TokioRuntime};
 use tokio::{task, time};
 
 /// openraft's runtime on madsim. Channels and locks are tokio's, which need no runtime.

@@ -7,8 +7,8 @@ use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::Response;
 
 use crate::{
-    state::{snapshot::SnapshotHandle, state_machine::StateMachine},
     MemberInfo,
+    state::{snapshot::SnapshotHandle, state_machine::StateMachine},
 };
 
 openraft::declare_raft_types!(

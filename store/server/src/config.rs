@@ -4,7 +4,7 @@ use keelstone_env::{ClientTls, ServerTls, TlsFiles};
 use keelstone_mvcc::constants::QUOTA_BYTES_DEFAULT;
 use keelstone_raft::{Limits, Timing};
 
-use crate::{constants::*, upkeep::auto_compaction::AutoCompaction, StoreError};
+use crate::{StoreError, constants::*, upkeep::auto_compaction::AutoCompaction};
 
 /// One member of the cluster at its first start.
 #[derive(Clone, Debug, PartialEq, Eq)]

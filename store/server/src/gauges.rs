@@ -1,13 +1,13 @@
 //! A member's figures, for the program around it.
 
 use std::{
-    sync::{atomic::Ordering::Relaxed, Arc},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use keelstone_backup::archive::Progress;
 
-use crate::{member::Member, metrics::scrape, RunningStore, Slowness};
+use crate::{RunningStore, Slowness, member::Member, metrics::scrape};
 
 /// Cheap to clone. Only [`StoreGauges::metrics`] may wait for the disk.
 #[derive(Clone)]

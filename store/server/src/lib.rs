@@ -33,12 +33,12 @@ pub use error::StoreError;
 pub use gauges::StoreGauges;
 #[cfg(feature = "rocks")]
 pub use keelstone_engine_rocks::{RocksEngine, RocksOptions};
-pub use keelstone_raft::{has_log, DataOwner, Recovery, Timing};
+pub use keelstone_raft::{DataOwner, Recovery, Timing, has_log};
 pub use members::member_admin::{AddedMember, MemberAdmin};
 pub use members::recovery::{plan_recovery, recover};
-pub use members::restore::{restore_member, Restore, Restored};
+pub use members::restore::{Restore, Restored, restore_member};
 pub use members::slowness::Slowness;
-pub use members::state_folder::{log_dir, StateFolder};
+pub use members::state_folder::{StateFolder, log_dir};
 pub use running::RunningStore;
 pub use store_server::StoreServer;
 pub use upkeep::auto_compaction::AutoCompaction;

@@ -1,5 +1,5 @@
 use std::{
-    sync::{atomic::Ordering::Relaxed, Arc},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 

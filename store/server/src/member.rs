@@ -1,14 +1,14 @@
 use std::{
     future::Future,
-    sync::{atomic::Ordering::Relaxed, Arc},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use keelstone_env::Env;
-use keelstone_etcd_api::{pb, ApiError};
-use keelstone_mvcc::{is_quarantined, Caller, Mvcc, Op, Response};
+use keelstone_etcd_api::{ApiError, pb};
+use keelstone_mvcc::{Caller, Mvcc, Op, Response, is_quarantined};
 use keelstone_raft::{RaftError, RaftNode, RaftStatus};
-use tokio::sync::{watch, Mutex};
+use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{

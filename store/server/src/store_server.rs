@@ -1,11 +1,12 @@
-use std::{sync::atomic::Ordering::Relaxed, sync::Arc};
+use std::{sync::Arc, sync::atomic::Ordering::Relaxed};
 
 use keelstone_engine::Engine;
-use keelstone_env::{following_acceptor, Env, Listener, ServerTls, TlsAcceptor, TlsFiles};
+use keelstone_env::{Env, Listener, ServerTls, TlsAcceptor, TlsFiles, following_acceptor};
 use keelstone_mvcc::{Mvcc, MvccOptions};
 use keelstone_raft::{DamageNote, RaftConfig, RaftNode};
 
 use crate::{
+    StoreConfig, StoreError, StoreOptions,
     auth::Authenticator,
     constants::*,
     grpc::Services,
@@ -15,7 +16,6 @@ use crate::{
     metered::{MeteredEngine, MeteredListener, MeteredNet, Meters},
     running::RunningStore,
     upkeep::{auto_compaction, retention, space},
-    StoreConfig, StoreError, StoreOptions,
 };
 
 /// Starts members of the store.

@@ -4,7 +4,7 @@
 use keelstone_env::Env;
 use proptest::{collection::vec, prelude::*};
 
-use crate::{codec, segment, verify, LogEntry, Wal, WalOptions};
+use crate::{LogEntry, Wal, WalOptions, codec, segment, verify};
 
 #[derive(Clone, Debug)]
 enum Piece {

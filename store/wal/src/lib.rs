@@ -77,5 +77,5 @@ pub use constants::{ENTRY_BYTES_MAX, SEGMENT_BYTES_MAX};
 pub use entry::LogEntry;
 pub use error::WalError;
 pub use health::WalHealth;
-pub use verify::{is_blank, verify, WalSummary};
+pub use verify::{WalSummary, is_blank, verify};
 pub use wal::{Flushed, Wal, WalOptions, WalState};

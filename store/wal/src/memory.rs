@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::{constants::CACHE_ENTRIES_MAX, segment::Marks, LogEntry, WalError};
+use crate::{LogEntry, WalError, constants::CACHE_ENTRIES_MAX, segment::Marks};
 
 /// Where an entry's body lies on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use keelstone_env::OpenMode;
 
-use crate::{constants, memory::Location, memory::Slot, segment, wal::Shared, LogEntry, WalError};
+use crate::{LogEntry, WalError, constants, memory::Location, memory::Slot, segment, wal::Shared};
 
 pub(crate) async fn read(
     shared: &Arc<Shared>,

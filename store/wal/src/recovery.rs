@@ -6,11 +6,11 @@ use bytes::Bytes;
 use keelstone_env::{Env, OpenMode};
 
 use crate::{
+    WalError,
     codec::{self, Record},
     memory::{Location, Memory},
     segment::{self, OpenSegment},
     verify::WalSummary,
-    WalError,
 };
 
 /// The state that recovery found.

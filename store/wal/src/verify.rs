@@ -2,7 +2,7 @@ use std::path::Path;
 
 use keelstone_env::Env;
 
-use crate::{recovery, WalError};
+use crate::{WalError, recovery};
 
 /// A summary of a log's content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

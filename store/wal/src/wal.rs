@@ -5,9 +5,9 @@ use std::{
 
 use bytes::Bytes;
 use keelstone_env::Env;
-use tokio::sync::{mpsc, oneshot, watch, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-use crate::{constants, health::HealthCell, memory::Memory, recovery, writer, LogEntry, WalError, WalHealth};
+use crate::{LogEntry, WalError, WalHealth, constants, health::HealthCell, memory::Memory, recovery, writer};
 
 /// The callback for when appended entries are durable, or never will be. Calls come in the order of the appends.
 pub type Flushed = Box<dyn FnOnce(Result<(), WalError>) + Send>;

@@ -7,11 +7,10 @@ use keelstone_env::fault::{self, Point, Sight};
 use tokio::sync::mpsc;
 
 use crate::{
-    codec, constants,
+    WalError, codec, constants,
     memory::Location,
     segment::{self, Marks, OpenSegment},
     wal::{Done, Flushed, Operation, Queued, Shared},
-    WalError,
 };
 
 /// Operations taken from the queue for one batch.

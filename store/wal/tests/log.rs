@@ -415,8 +415,8 @@ mod failing {
         io,
         path::{Path, PathBuf},
         sync::{
-            atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
             Arc,
+            atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
         },
         time::Duration,
     };

@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use keelstone_env::Random;
 use keelstone_machinery::{meta, names, status::ApiResult};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{Operation, Request};
 use crate::{
+    Listed, Lister,
     authz::node::references::{self, items},
     constants::{DEFAULT_ACCOUNT_TRIES_MAX, DEFAULT_ACCOUNT_WAIT_MS, POD_TOKEN_S},
-    Listed, Lister,
 };
 
 const DEFAULT: &str = "default";

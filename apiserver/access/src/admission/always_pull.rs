@@ -2,7 +2,7 @@
 //! credentials that are valid now.
 
 use keelstone_machinery::status::ApiResult;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{Operation, Request};
 use crate::authz::node::references::items;

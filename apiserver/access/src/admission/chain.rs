@@ -8,13 +8,13 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{
-    account, always_pull, claim_resize, default_class, devices, event_rate::EventRate, external_ips, in_use,
-    ingress_proxy, limit_range, namespace, node, pod_defaults, pod_resize, pod_security::PodSecurity, policy::Policies,
-    rbac, runtime_class, signers, topology, AdmissionConfig, Notes, OptionalPlugins,
+    AdmissionConfig, Notes, OptionalPlugins, account, always_pull, claim_resize, default_class, devices,
+    event_rate::EventRate, external_ips, in_use, ingress_proxy, limit_range, namespace, node, pod_defaults, pod_resize,
+    pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, topology,
 };
 use crate::{
-    authz::{Authorizer, Rbac, Rights},
     Lister, User,
+    authz::{Authorizer, Rbac, Rights},
 };
 
 /// The operation as admission sees it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keelstone_machinery::{meta, quantity::Quantity, status::ApiResult};
 use serde_json::Value;
 
-use super::{default_class::OLD_CLASS_OF_CLAIM, Request};
+use super::{Request, default_class::OLD_CLASS_OF_CLAIM};
 use crate::Lister;
 
 /// # Errors
@@ -41,7 +41,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{admission::testing::request, FixedLister};
+    use crate::{FixedLister, admission::testing::request};
 
     #[test]
     fn only_a_bound_claim_of_a_class_that_allows_it_grows() {

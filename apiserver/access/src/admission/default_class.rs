@@ -6,7 +6,7 @@ use keelstone_machinery::meta;
 use serde_json::Value;
 
 use super::Request;
-use crate::{lister::Listed, Lister};
+use crate::{Lister, lister::Listed};
 
 const STORAGE_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 const OLD_STORAGE_CLASS: &str = "storageclass.beta.kubernetes.io/is-default-class";
@@ -40,7 +40,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{admission::testing::request, FixedLister};
+    use crate::{FixedLister, admission::testing::request};
 
     #[test]
     fn the_newest_default_class_is_given_to_claims_without_one() {

@@ -12,7 +12,7 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{Operation, Request};
-use crate::{authz::Authorize, user::NODE_OF_ACCOUNT, Attributes, Lister};
+use crate::{Attributes, Lister, authz::Authorize, user::NODE_OF_ACCOUNT};
 
 const GROUP: &str = "resource.k8s.io";
 /// Claims in namespaces with this label may have admin access to devices, beside the devices' users.
@@ -140,7 +140,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{admission::testing, authz::Rbac, FixedLister, User};
+    use crate::{FixedLister, User, admission::testing, authz::Rbac};
 
     fn request(operation: Operation, subresource: &str) -> Request {
         let user = User::new("driver", &[]);

@@ -5,7 +5,7 @@ use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::Value;
 
 use super::Request;
-use crate::{authz::removed::INGRESS_USER_PREFIX, User};
+use crate::{User, authz::removed::INGRESS_USER_PREFIX};
 
 /// The Service that all proxies share, in kube-system. Each has an EndpointSlice of this name, a dash and its node's name.
 const SERVICE: &str = "keelstone-ingress";

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use keelstone_machinery::{meta, status::ApiResult};
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{Operation, Request};
 use crate::{
-    quota::amounts::{of_pod, read, Amounts},
     Lister,
+    quota::amounts::{Amounts, of_pod, read},
 };
 
 /// The annotation that records which requests and limits were set by default.
@@ -155,7 +155,7 @@ fn out_of_bounds(limit: &Value, requests: &Amounts, limits: Option<&Amounts>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{admission::testing::request, FixedLister};
+    use crate::{FixedLister, admission::testing::request};
 
     fn lister(limit: Value) -> Arc<dyn Lister> {
         let mut lister = FixedLister::default();

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use keelstone_machinery::constants::REVIEWS;
 
-use super::{namespace, Operation, Request};
+use super::{Operation, Request, namespace};
 use crate::Lister;
 
 const CONFIGURATIONS: &str = "admissionregistration.k8s.io";
@@ -85,7 +85,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{admission::testing::request, FixedLister};
+    use crate::{FixedLister, admission::testing::request};
 
     fn takes(given: &Value, request: &Request) -> bool {
         rule(given, request, &request.group_version_resource())

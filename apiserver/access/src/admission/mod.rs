@@ -33,7 +33,7 @@ pub use chain::{Admission, Operation, Request};
 pub use config::{AdmissionConfig, OptionalPlugins};
 pub use event_rate::EventLimits;
 pub use notes::Notes;
-pub use pod_security::{Exemptions, Level, PodSecurityConfig, Policy, Standard, Version, AUDIT_VIOLATIONS};
+pub use pod_security::{AUDIT_VIOLATIONS, Exemptions, Level, PodSecurityConfig, Policy, Standard, Version};
 pub use rounds::Rounds;
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keelstone_machinery::{meta, status::ApiResult};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{AdmissionConfig, Request};
 use crate::{Listed, Lister};

@@ -11,7 +11,7 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::Request;
-use crate::{authz::node::references::items, Lister};
+use crate::{Lister, authz::node::references::items};
 
 /// # Errors
 /// 403 if the node does not exist, lacks a feature that the resize needs, does not run Linux, or is too small.

@@ -1,5 +1,5 @@
 use keelstone_machinery::gvk::{GroupVersionKind, GroupVersionResource};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::Request;
 
@@ -34,18 +34,14 @@ impl Request {
     /// A namespace counts as being in itself.
     fn namespace_or_own_name(&self) -> &String {
         let is_namespace = self.group.is_empty() && self.resource == "namespaces";
-        if is_namespace {
-            &self.name
-        } else {
-            &self.namespace
-        }
+        if is_namespace { &self.name } else { &self.namespace }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{admission::Operation, User};
+    use crate::{User, admission::Operation};
 
     #[test]
     fn a_review_says_who_does_what() {

@@ -6,7 +6,7 @@ use keelstone_machinery::{amounts, status::ApiResult, validation::path_segment_n
 use serde_json::Value;
 
 use super::{Operation, Request};
-use crate::{constants::MERGED_TOLERATIONS_MAX, Listed, Lister};
+use crate::{Listed, Lister, constants::MERGED_TOLERATIONS_MAX};
 
 pub(super) async fn add_runtime_class(request: &Request, pod: &mut Value, lister: &Arc<dyn Lister>) -> ApiResult<()> {
     let Some(class) = find(request, pod, lister).await? else { return Ok(()) };
@@ -106,7 +106,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{admission::testing::request, FixedLister};
+    use crate::{FixedLister, admission::testing::request};
 
     async fn admitted(spec: Value) -> Result<Value, String> {
         let mut lister = FixedLister::default();

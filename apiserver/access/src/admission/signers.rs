@@ -1,7 +1,7 @@
 //! CertificateApproval, CertificateSigning, CertificateSubjectRestriction and ClusterTrustBundleAttest: the checks of
 //! which users may decide for a signer.
 
-use base64::{prelude::BASE64_STANDARD, Engine};
+use base64::{Engine, prelude::BASE64_STANDARD};
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::GroupKind,
@@ -12,9 +12,9 @@ use serde_json::Value;
 
 use super::{Operation, Request};
 use crate::{
-    authz::{is_only_for_collector, Authorize},
-    user::MASTERS,
     Attributes,
+    authz::{Authorize, is_only_for_collector},
+    user::MASTERS,
 };
 
 const GROUP: &str = "certificates.k8s.io";
@@ -90,7 +90,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{admission::testing, authz::Rbac, FixedLister, User};
+    use crate::{FixedLister, User, admission::testing, authz::Rbac};
 
     /// Whether jane, who may `verb` for `signer`, may write this.
     fn accepted(verb: &str, signer: &str, resource: &str, subresource: &str, new: Value, old: Option<Value>) -> bool {

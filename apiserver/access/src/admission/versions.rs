@@ -11,7 +11,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use super::{matching, Request};
+use super::{Request, matching};
 
 /// A resource in one of its versions.
 #[derive(Clone)]

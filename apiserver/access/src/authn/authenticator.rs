@@ -1,17 +1,16 @@
 use std::sync::{
-    atomic::{AtomicBool, Ordering},
     Arc,
+    atomic::{AtomicBool, Ordering},
 };
 
 use keelstone_env::Identity;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 
 use super::{
-    bootstrap_token, secret_token, service_account,
+    Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook, bootstrap_token, secret_token, service_account,
     token_use::{Day, TokenUses},
-    Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook,
 };
-use crate::{user::ANONYMOUS, Lister, User};
+use crate::{Lister, User, user::ANONYMOUS};
 
 /// The credentials that an [`Authenticator`] accepts.
 pub struct AuthnConfig {

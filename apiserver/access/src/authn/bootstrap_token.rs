@@ -1,12 +1,12 @@
 //! Bootstrap tokens (`abcdef.0123456789abcdef`), with which a new node asks for its certificate. Each is a Secret in kube-system.
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_machinery::meta;
 use ring::{digest, hmac};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::secret_text;
-use crate::{user::ALL_AUTHENTICATED, Lister, User};
+use crate::{Lister, User, user::ALL_AUTHENTICATED};
 
 const NAME_PREFIX: &str = "bootstrap-token-";
 const GROUP: &str = "system:bootstrappers";

@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::{user::CREDENTIAL_ID, User};
+use crate::{User, user::CREDENTIAL_ID};
 
 /// Kubernetes' attribute of a subject for the user's UID.
 const UID_OID: &str = "1.3.6.1.4.1.57683.2";

@@ -5,8 +5,8 @@ use keelstone_machinery::{
 };
 
 use crate::{
-    user::{ALL_AUTHENTICATED, ALL_UNAUTHENTICATED, ANONYMOUS, SERVICE_ACCOUNTS},
     Attributes, User,
+    user::{ALL_AUTHENTICATED, ALL_UNAUTHENTICATED, ANONYMOUS, SERVICE_ACCOUNTS},
 };
 
 const PREFIX: &str = "impersonate-";

@@ -8,9 +8,9 @@ use keelstone_machinery::{
 
 use super::{impersonation::account_name, impersonation_checks};
 use crate::{
-    authz::Authorizer,
-    user::{MASTERS, NODES_GROUP, NODE_OF_ACCOUNT, NODE_USER_PREFIX},
     Attributes, User,
+    authz::Authorizer,
+    user::{MASTERS, NODE_OF_ACCOUNT, NODE_USER_PREFIX, NODES_GROUP},
 };
 
 const GROUP: &str = "authentication.k8s.io";

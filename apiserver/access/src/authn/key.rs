@@ -1,19 +1,19 @@
 //! Single keys that sign and verify JSON Web Tokens: their PEM, their algorithm and their JSON Web Key.
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_pki::KeyKind;
 use p256::{
+    SecretKey,
     ecdsa::signature::{Signer, Verifier},
     pkcs8::{DecodePrivateKey, EncodePublicKey, PrivateKeyInfoRef},
-    SecretKey,
 };
 use ring::{
     rand::SystemRandom,
     signature::{self, EcdsaKeyPair, KeyPair, RsaKeyPair, RsaPublicKeyComponents, UnparsedPublicKey},
 };
 use rustls::sign::public_key_to_spki;
-use rustls_pki_types::{alg_id, pem::PemObject, PrivateKeyDer};
-use serde_json::{json, Value};
+use rustls_pki_types::{PrivateKeyDer, alg_id, pem::PemObject};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use x509_parser::{certificate::X509Certificate, prelude::FromDer, public_key, x509::SubjectPublicKeyInfo};
 
@@ -203,7 +203,7 @@ impl PublicKey {
             Numbers::P384(point) => ("P-384", point),
             Numbers::P521(point) => ("P-521", point),
             Numbers::Rsa { n, e } => {
-                return json!({"use": "sig", "kty": "RSA", "kid": kid, "alg": alg, "n": text(n), "e": text(e)})
+                return json!({"use": "sig", "kty": "RSA", "kid": kid, "alg": alg, "n": text(n), "e": text(e)});
             }
         };
         let (x, y) = point[1..].split_at(point.len() / 2);

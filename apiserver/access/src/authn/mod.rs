@@ -31,7 +31,7 @@ pub use webhook::TokenWebhook;
 
 /// A value of a Secret; empty if there is none, or if it is no text.
 fn secret_text(secret: &serde_json::Value, key: &str) -> String {
-    use base64::{engine::general_purpose::STANDARD, Engine};
+    use base64::{Engine, engine::general_purpose::STANDARD};
     let bytes = STANDARD.decode(secret["data"][key].as_str().unwrap_or_default()).unwrap_or_default();
     String::from_utf8(bytes).unwrap_or_default()
 }

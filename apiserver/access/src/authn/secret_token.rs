@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    secret_text, service_account::check_alive, token_key::decode_json, token_use::INVALID_SINCE, BoundObject,
-    TokenError, TokenKeys,
+    BoundObject, TokenError, TokenKeys, secret_text, service_account::check_alive, token_key::decode_json,
+    token_use::INVALID_SINCE,
 };
-use crate::{constants::TOKEN_BYTES_MAX, Lister, User};
+use crate::{Lister, User, constants::TOKEN_BYTES_MAX};
 
 const ISSUER: &str = "kubernetes/serviceaccount";
 

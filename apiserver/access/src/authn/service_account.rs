@@ -6,12 +6,12 @@ use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{token_key::decode_json, Audience, BoundObject, Claims, KubernetesClaims, TokenError, TokenKeys};
+use super::{Audience, BoundObject, Claims, KubernetesClaims, TokenError, TokenKeys, token_key::decode_json};
 use crate::{
-    constants::{CLOCK_LEEWAY_S, POD_TOKEN_EXTENDED_S, POD_TOKEN_S, TOKEN_S_DEFAULT, TOKEN_S_MAX, TOKEN_S_MIN},
     Listed, Lister, User,
+    constants::{CLOCK_LEEWAY_S, POD_TOKEN_EXTENDED_S, POD_TOKEN_S, TOKEN_S_DEFAULT, TOKEN_S_MAX, TOKEN_S_MIN},
 };
 
 /// Issues and judges service account tokens.

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use crate::{user::ALL_AUTHENTICATED, User};
+use crate::{User, user::ALL_AUTHENTICATED};
 
 /// Tokens of a file with lines `token,user,uid[,"group1,group2"]` (API document "Authenticating"). Kept by
 /// their hash, so that looking one up takes the same time whatever was guessed.

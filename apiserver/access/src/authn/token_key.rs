@@ -1,12 +1,12 @@
 use std::collections::BTreeSet;
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_machinery::{codec, status::ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    key::{PrivateKey, PublicKey},
     Claims,
+    key::{PrivateKey, PublicKey},
 };
 use crate::constants::TOKEN_BYTES_MAX;
 

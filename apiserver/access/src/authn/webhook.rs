@@ -6,14 +6,14 @@ use std::{
 };
 
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::{
-    constants::TOKEN_BYTES_MAX,
-    reviewer::{review, Kept, Reviewer},
-    user::ALL_AUTHENTICATED,
     User,
+    constants::TOKEN_BYTES_MAX,
+    reviewer::{Kept, Reviewer, review},
+    user::ALL_AUTHENTICATED,
 };
 
 /// A user, and the audiences for which the token is good.

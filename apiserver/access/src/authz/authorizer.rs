@@ -3,13 +3,12 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use keelstone_env::Env;
 
 use super::{
-    certificates,
+    Decision, NodeAuthorizer, Rbac, certificates,
     config::{AuthorizationConfig, AuthorizerConfig, WebhookConfig},
     removed,
     webhook::Webhook,
-    Decision, NodeAuthorizer, Rbac,
 };
-use crate::{reviewer::Reviewer, user::MASTERS, Attributes, Lister};
+use crate::{Attributes, Lister, reviewer::Reviewer, user::MASTERS};
 
 /// Decides on requests from memory.
 pub trait Authorize: Send + Sync {

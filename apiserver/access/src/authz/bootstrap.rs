@@ -1,7 +1,7 @@
 //! Roles and bindings that every cluster starts with. `bootstrap.txt` has the roles and bindings of Kubernetes 1.37,
 //! rule by rule; the further permissions that our own components need are in separate roles.
 
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{node, rbac::RBAC_GROUP};
 

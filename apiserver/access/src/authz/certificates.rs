@@ -1,7 +1,7 @@
 //! Rights to Secrets with certificates that are narrower than a role can say. A role grants them as subresources of
 //! `secrets`, which no path serves.
 
-use super::{node::references::items, Decision, Rbac};
+use super::{Decision, Rbac, node::references::items};
 use crate::{Attributes, Lister};
 
 /// Each Secret of the type `kubernetes.io/tls` that an Ingress of its namespace names.

@@ -294,7 +294,7 @@ fn one_of(text: &str, known: &[&str], at: &Path, causes: &mut Causes) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

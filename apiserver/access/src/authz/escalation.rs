@@ -3,8 +3,8 @@
 use keelstone_machinery::{gvk::GroupResource, meta, status::ApiStatus};
 use serde_json::Value;
 
-use super::{rbac::RBAC_GROUP, Authorize, PolicyRule, Rbac};
-use crate::{user::MASTERS, Attributes, User};
+use super::{Authorize, PolicyRule, Rbac, rbac::RBAC_GROUP};
+use crate::{Attributes, User, user::MASTERS};
 
 impl Rbac {
     /// Checks a role or cluster role that is about to be written: its rules must be held by the user, unless

@@ -17,10 +17,10 @@ mod webhook;
 
 pub use authorizer::{Authorize, Authorizer, Rights};
 pub use binding_index::BindingIndex;
-pub use bootstrap::{bootstrap_objects, BootstrapObject};
+pub use bootstrap::{BootstrapObject, bootstrap_objects};
 pub use config::{AuthorizationConfig, AuthorizerConfig, WebhookConfig, WebhookFlags};
 pub use decision::Decision;
 pub(crate) use escalation::is_only_for_collector;
-pub use node::{references::secrets as secrets_of_pod, NodeAuthorizer};
+pub use node::{NodeAuthorizer, references::secrets as secrets_of_pod};
 pub use rbac::Rbac;
 pub use rule::PolicyRule;

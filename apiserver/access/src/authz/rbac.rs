@@ -4,11 +4,11 @@ use keelstone_machinery::{field::quoted, meta};
 use serde_json::Value;
 
 use super::{
-    aggregation::Aggregation,
-    rule::{stored_rule_allows, PolicyRule},
     Decision,
+    aggregation::Aggregation,
+    rule::{PolicyRule, stored_rule_allows},
 };
-use crate::{user::MASTERS, Attributes, Listed, Lister, User};
+use crate::{Attributes, Listed, Lister, User, user::MASTERS};
 
 pub(super) const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 /// A refusal names this many of the roles that are bound to its user but do not exist.

@@ -29,8 +29,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        authz::{bootstrap_objects, Authorize, Authorizer},
         Attributes, FixedLister,
+        authz::{Authorize, Authorizer, bootstrap_objects},
     };
 
     #[tokio::test]

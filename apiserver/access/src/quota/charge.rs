@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     amounts::{self, Amounts},
@@ -18,11 +18,7 @@ const REQUIRED: [&str; 6] = ["cpu", "memory", "requests.cpu", "requests.memory",
 pub fn growth(quota: &Value, group: &str, resource: &str, new: &Value, old: Option<&Value>) -> Amounts {
     let of = |object: &Value| {
         let counted = counts(quota, group, resource, object);
-        if counted {
-            usage(group, resource, object)
-        } else {
-            Amounts::new()
-        }
+        if counted { usage(group, resource, object) } else { Amounts::new() }
     };
     amounts::beyond(of(new), &old.map(of).unwrap_or_default())
 }

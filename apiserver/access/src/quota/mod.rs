@@ -11,4 +11,4 @@ pub use keelstone_machinery::amounts::{self, Amounts};
 pub use charge::{charge, charge_to, growth, growth_in};
 pub use devices::{extended_usage, pod_of_claim};
 pub use scope::counts;
-pub use usage::{can_grow, usage, COUNTED};
+pub use usage::{COUNTED, can_grow, usage};

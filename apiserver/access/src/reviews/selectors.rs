@@ -5,7 +5,7 @@ use keelstone_machinery::{
     selector::{FieldOperator, FieldRequirement, FieldSelector, LabelSelector, Requirement},
     validation::{label_value, qualified_name},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{text, texts};
 use crate::Attributes;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use keelstone_access::{
-    admission::{Admission, AdmissionConfig, Notes, Operation, Request},
     FixedLister,
+    admission::{Admission, AdmissionConfig, Notes, Operation, Request},
 };
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The answer to a write of `object`: nothing, or the message of a 403. `robot` lists the Secrets `own` and `pull`.
 async fn refusal(config: AdmissionConfig, enforces: &str, path: &str, object: &Value, old: Option<&Value>) -> String {

@@ -1,22 +1,22 @@
 //! Users of other issuers: the tokens that are accepted, and the users that they map to.
 
 use std::sync::{
-    atomic::{AtomicBool, AtomicUsize, Ordering},
     Arc,
+    atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
 use async_trait::async_trait;
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_access::{
     authn::{AuthenticationConfig, Issuers, Publisher, TokenKeys},
     constants::{JWT_ISSUERS_MAX, JWT_KEYS_S_MAX, JWT_KEYS_S_MIN},
 };
 use p256::{
-    ecdsa::{signature::Signer, Signature, SigningKey},
-    pkcs8::DecodePrivateKey,
     SecretKey,
+    ecdsa::{Signature, SigningKey, signature::Signer},
+    pkcs8::DecodePrivateKey,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::token_keys::{forged, recorded};
 
@@ -202,8 +202,7 @@ async fn keys_are_fetched_again_and_outlive_an_issuer_that_is_away() {
 fn a_file_with_errors_names_them_all() {
     let of = |text: &str| parse(text).err().unwrap_or_else(|| "good".into());
     assert_eq!(of(""), "good");
-    let wrong =
-        "jwt:\n- issuer: {url: 'http://a?b', audiences: [x, x]}\n  claimMappings:\n    username: {claim: sub}\n    \
+    let wrong = "jwt:\n- issuer: {url: 'http://a?b', audiences: [x, x]}\n  claimMappings:\n    username: {claim: sub}\n    \
         groups: {expression: 'claims.'}\n    extra: [{key: a.k8s.io/b, valueExpression: '1'}]\n";
     let said = of(wrong);
     for part in [
@@ -218,7 +217,9 @@ fn a_file_with_errors_names_them_all() {
     }
     let mail = issuer("  claimMappings:\n    username: {expression: claims.email}\n");
     assert!(of(&mail).contains("claims.email_verified must be used"));
-    let mail = issuer("  claimMappings:\n    username: {expression: 'claims.?email_verified.orValue(false) ? claims.email : claims.sub'}\n");
+    let mail = issuer(
+        "  claimMappings:\n    username: {expression: 'claims.?email_verified.orValue(false) ? claims.email : claims.sub'}\n",
+    );
     assert_eq!(of(&mail), "good");
     let own = format!("jwt:\n- issuer: {{url: '{OWN}', audiences: [a]}}\n{SIMPLE}");
     assert!(of(&own).contains("URL must not overlap with disallowed issuers"));

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use keelstone_access::{
-    authz::{Authorizer, NodeAuthorizer},
     Attributes, Listed, Lister, User,
+    authz::{Authorizer, NodeAuthorizer},
 };
 use serde_json::json;
 

@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use keelstone_access::{
-    admission::{Admission, AdmissionConfig, Notes, Operation, PodSecurityConfig, Request},
     FixedLister, User,
+    admission::{Admission, AdmissionConfig, Notes, Operation, PodSecurityConfig, Request},
 };
 use keelstone_env::Env;
 use keelstone_machinery::status::ApiStatus;
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const PREFIX: &str = "pod-security.kubernetes.io/";
 const PODS: &str = include_str!("../pod-security/pods.jsonl");

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use keelstone_access::{
+    FixedLister, Lister, User,
     admission::{
-        policy::{Form, Policies},
         Notes, Operation, Request, Rounds,
+        policy::{Form, Policies},
     },
     authz::Rbac,
-    FixedLister, Lister, User,
 };
 use keelstone_machinery::{gvk::GroupVersionKind, schema::Schema, status::ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const GROUP: &str = "admissionregistration.k8s.io";
 
@@ -73,10 +73,9 @@ async fn errors_refuse_unless_the_policy_ignores_them() {
     assert_eq!(validate(policy("Ignore"), json!({})).await.0, Ok(()));
     let params = json!({"paramKind": {"apiVersion": "v1", "kind": "Lamp"}, "validations": [{"expression": "true"}]});
     let (found, _) = validate(params, json!({"paramRef": {"name": "a"}})).await;
-    assert!(found
-        .unwrap_err()
-        .message
-        .ends_with("failed to configure binding: paramKind kind `v1, Kind=Lamp` not known"));
+    assert!(
+        found.unwrap_err().message.ends_with("failed to configure binding: paramKind kind `v1, Kind=Lamp` not known")
+    );
 }
 
 #[tokio::test]

@@ -3,11 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use keelstone_access::{
-    authz::{bootstrap_objects, PolicyRule, Rbac},
     Attributes, FixedLister, User,
+    authz::{PolicyRule, Rbac, bootstrap_objects},
 };
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 
@@ -235,10 +235,9 @@ fn an_aggregated_role_needs_all_rights_before_and_after() {
     let check = |new: &Value, old: Option<&Value>| rbac.check_role_write(&user, "clusterroles", "", new, old);
     assert!(check(&plain, None).is_ok());
     for refused in [check(&aggregated, None), check(&aggregated, Some(&plain)), check(&plain, Some(&aggregated))] {
-        assert!(refused
-            .unwrap_err()
-            .message
-            .ends_with("must have cluster-admin privileges to use the aggregationRule"));
+        assert!(
+            refused.unwrap_err().message.ends_with("must have cluster-admin privileges to use the aggregationRule")
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keys of service account tokens, against what PyJWT has made (`tests/token-keys/record.py`).
 
-use keelstone_access::authn::{resigned_secret_token, secret_token, BoundObject, TokenError, TokenKeys};
-use serde_json::{json, Value};
+use keelstone_access::authn::{BoundObject, TokenError, TokenKeys, resigned_secret_token, secret_token};
+use serde_json::{Value, json};
 
 const EC_KEY: &str = include_str!("../token-key.pem");
 const RSA_KEY: &str = include_str!("../token-keys/rsa.key");

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use keelstone_access::{
+    FixedLister, Lister,
     authn::{Authenticator, AuthnConfig, StaticTokens, TokenError, TokenIssuer, TokenKeys, TokenRequestInput},
     constants::{CLOCK_LEEWAY_S, POD_TOKEN_EXTENDED_S, POD_TOKEN_S, TOKEN_BYTES_MAX, TOKEN_S_MAX, TOKEN_S_MIN},
-    FixedLister, Lister,
 };
 use keelstone_env::Identity;
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const KEY: &str = include_str!("../token-key.pem");
 const NOW: i64 = 1_800_000_000;

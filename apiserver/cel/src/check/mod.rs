@@ -14,8 +14,8 @@ use crate::{
     types::{Struct, Type},
     value::Value,
 };
-pub(crate) use functions::{functions, Overload};
-use unify::{is_general, Unifier};
+pub(crate) use functions::{Overload, functions};
+use unify::{Unifier, is_general};
 
 /// The variables and functions that expressions may name.
 #[derive(Clone, Debug, Default)]
@@ -98,11 +98,7 @@ pub(crate) fn check(env: &Env, source: &str) -> Result<Checked, Issues> {
     if issues.is_empty() {
         literals::check(&checked, &mut issues);
     }
-    if issues.is_empty() {
-        Ok(checked)
-    } else {
-        Err(issues)
-    }
+    if issues.is_empty() { Ok(checked) } else { Err(issues) }
 }
 
 struct Checker<'a> {
@@ -224,11 +220,7 @@ impl Checker<'_> {
         let Kind::Select { operand, field, test } = &mut expr.kind else { return Type::Error };
         let operand = self.check(operand);
         let found = self.field(id, &operand, field, false);
-        if *test {
-            Type::Bool
-        } else {
-            found
-        }
+        if *test { Type::Bool } else { found }
     }
 
     /// The type of a field. It is optional if the operand is.
@@ -251,11 +243,7 @@ impl Checker<'_> {
                 Type::Dyn
             }
         };
-        if is_optional || optional {
-            Type::optional(found)
-        } else {
-            found
-        }
+        if is_optional || optional { Type::optional(found) } else { found }
     }
 
     fn call(&mut self, expr: &mut Expr) -> Type {
@@ -343,11 +331,7 @@ impl Checker<'_> {
         if !self.unifier.assignable(&known, &next) {
             return Type::Dyn;
         }
-        if is_general(&known, &next) {
-            known
-        } else {
-            next
-        }
+        if is_general(&known, &next) { known } else { next }
     }
 
     fn structure(&mut self, expr: &mut Expr) -> Type {

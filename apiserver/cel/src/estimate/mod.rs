@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::{
     check::Checked,
-    schema::{unescape, Schema, Shape},
+    schema::{Schema, Shape, unescape},
     syntax::{Expr, Fold, Kind, RESULT},
     types::Type,
     value::Value,

@@ -2,7 +2,7 @@ use serde_json::Value as Json;
 
 use super::*;
 use crate::{
-    check::{check, Env},
+    check::{Env, check},
     program::{Inputs, Program},
 };
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{text, texts, Function};
+use super::{Function, text, texts};
 use crate::value::{Error, Outcome, Value};
 use keelstone_machinery::validation::{dns1123_label, dns1123_subdomain};
 

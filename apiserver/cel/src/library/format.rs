@@ -2,7 +2,7 @@
 
 use keelstone_machinery::validation;
 
-use super::{text, urls::Url, Function};
+use super::{Function, text, urls::Url};
 use crate::{
     formats::has,
     value::{Error, Value},
@@ -71,11 +71,7 @@ pub(super) fn find(name: &str) -> Option<Function> {
 const FORMATS_COUNT: usize = 13;
 
 fn unless(fine: bool, error: &str) -> Vec<String> {
-    if fine {
-        Vec::new()
-    } else {
-        vec![error.to_owned()]
-    }
+    if fine { Vec::new() } else { vec![error.to_owned()] }
 }
 
 /// A prefix of a name may end with a dash, as something follows it.

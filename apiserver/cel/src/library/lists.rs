@@ -2,7 +2,7 @@
 
 use std::{cmp::Ordering, sync::Arc};
 
-use super::{operators, Function};
+use super::{Function, operators};
 use crate::{
     constants::{MOVED_ITEMS_MAX, RANGE_ITEMS_MAX},
     value::{Error, Key, List, Map, Outcome, Value},

@@ -2,7 +2,7 @@
 
 use std::{fmt, net::IpAddr};
 
-use super::{text, Function};
+use super::{Function, text};
 use crate::value::{Error, Value};
 use keelstone_machinery::field::quoted;
 
@@ -128,11 +128,7 @@ fn cidr(text: &str) -> Result<Cidr, Error> {
 
 impl Cidr {
     fn width(&self) -> u8 {
-        if self.addr.is_ipv4() {
-            32
-        } else {
-            128
-        }
+        if self.addr.is_ipv4() { 32 } else { 128 }
     }
 
     fn masked(&self, ip: &IpAddr) -> IpAddr {

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{time, Function};
+use super::{Function, time};
 use crate::value::{Error, Outcome, Value};
 
 pub(super) fn find(name: &str) -> Option<Function> {

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use regex::{Error, Regex};
 
-use super::regex::{compile_within, FUNCTIONS};
+use super::regex::{FUNCTIONS, compile_within};
 use crate::{
     constants::{PATTERNS_BYTES_MAX, REGEX_BYTES_MAX},
     syntax::{Expr, Kind},

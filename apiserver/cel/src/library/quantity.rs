@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{text, Function};
+use super::{Function, text};
 use crate::value::{Error, Value};
 use keelstone_machinery::quantity::Quantity;
 

@@ -2,7 +2,7 @@
 
 use regex::{Regex, RegexBuilder};
 
-use super::{regex_syntax::translated, Function};
+use super::{Function, regex_syntax::translated};
 use crate::{
     constants::REGEX_BYTES_MAX,
     value::{Error, Value},

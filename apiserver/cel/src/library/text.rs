@@ -1,6 +1,6 @@
 //! Strings. Places in them are counted in characters.
 
-use super::{lists, text, texts, Function};
+use super::{Function, lists, text, texts};
 use crate::{
     constants::TEXT_BYTES_MAX,
     value::{Error, Outcome, Value},

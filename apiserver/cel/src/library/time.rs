@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use ::time::{format_description::well_known::Rfc3339, Duration, OffsetDateTime, UtcOffset};
-use jiff::{tz::TimeZone, Timestamp};
+use ::time::{Duration, OffsetDateTime, UtcOffset, format_description::well_known::Rfc3339};
+use jiff::{Timestamp, tz::TimeZone};
 use keelstone_machinery::codec;
 
-use super::{numbers::converted, Function};
+use super::{Function, numbers::converted};
 use crate::value::{Error, Outcome, Value};
 
 /// A point in time, with the offset in which it was written.

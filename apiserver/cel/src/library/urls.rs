@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, net::Ipv6Addr, sync::Arc};
 
-use super::{text, Function};
+use super::{Function, text};
 use crate::value::{Error, Key, Map, Value};
 use keelstone_machinery::{field::quoted, percent};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 
 use super::{
-    env::{self, compile, variable_type, Scope},
+    env::{self, Scope, compile, variable_type},
     items, text,
 };
 use crate::types::Type;

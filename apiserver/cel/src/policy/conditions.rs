@@ -1,9 +1,10 @@
 use serde_json::Value as Json;
 
 use super::{
-    env::{compile, Scope},
+    Expression, Subject,
+    env::{Scope, compile},
     evaluate::{aggregate, evaluate},
-    text, Expression, Subject,
+    text,
 };
 use crate::{constants::CONDITIONS_COST_MAX, library::authorizer::Authorizer, types::Type, value::Value};
 use keelstone_machinery::field::{Causes, Path};
@@ -64,10 +65,6 @@ impl Conditions {
                 Err(error) => errors.push(error),
             }
         }
-        if errors.is_empty() {
-            Ok(true)
-        } else {
-            Err(aggregate(errors))
-        }
+        if errors.is_empty() { Ok(true) } else { Err(aggregate(errors)) }
     }
 }

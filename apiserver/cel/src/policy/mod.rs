@@ -19,7 +19,7 @@ use crate::{
 };
 pub use check::{type_faults, validate};
 pub use conditions::Conditions;
-use env::{compile, variable_type, Scope};
+use env::{Scope, compile, variable_type};
 pub use evaluate::{Annotation, ValidationResult};
 pub use patch::Patch;
 

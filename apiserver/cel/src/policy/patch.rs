@@ -1,8 +1,8 @@
 //! The changes that a policy makes to an object.
 
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
-use super::{evaluate::evaluate, Policy, Subject};
+use super::{Policy, Subject, evaluate::evaluate};
 use crate::{
     constants::OBJECT_COST_MAX,
     value::{Made, Value},

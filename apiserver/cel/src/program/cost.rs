@@ -89,11 +89,7 @@ pub(super) fn charge(function: &str, overloads: &[&str]) -> Charge {
             "in_list" => |args| size(args, 1),
             "add_string" | "add_bytes" => |args| scaled(size(args, 0) + size(args, 1), TEXT),
             _ if function.ends_with("=_") || ["_<_", "_>_"].contains(&function) => {
-                if overload.ends_with("_string") || overload.ends_with("_bytes") {
-                    smaller
-                } else {
-                    |_| 1
-                }
+                if overload.ends_with("_string") || overload.ends_with("_bytes") { smaller } else { |_| 1 }
             }
             _ => |_| 1,
         },

@@ -1,6 +1,6 @@
 use std::cell::{Cell, OnceCell};
 
-use super::{run, Program};
+use super::{Program, run};
 use crate::{
     constants::VALUE_DEPTH_MAX,
     value::{Error, Outcome, Value},

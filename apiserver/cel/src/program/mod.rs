@@ -9,7 +9,7 @@ mod weight;
 use std::collections::BTreeSet;
 
 use crate::{
-    check::{check, Checked, Env},
+    check::{Checked, Env, check},
     issue::Issues,
     types::Type,
     value::{Error, Value},

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     check::Checked,
-    library::{self, regex, Function},
+    library::{self, Function, regex},
     syntax::{self, Expr, Kind, RESULT},
     value::{Key, List, Map, Value},
 };
@@ -199,7 +199,7 @@ impl Planner<'_> {
         let fixed = |args: Vec<Node>| <Box<[Node; 2]>>::try_from(args.into_boxed_slice());
         let args = match (function, args.len()) {
             ("_?_:_", 3) => {
-                return <Box<[Node; 3]>>::try_from(args.into_boxed_slice()).map_or(Node::List(Vec::new()), Node::If)
+                return <Box<[Node; 3]>>::try_from(args.into_boxed_slice()).map_or(Node::List(Vec::new()), Node::If);
             }
             ("_&&_" | "_||_" | "or" | "orValue", 2) => match (function, fixed(args)) {
                 ("_&&_", Ok(args)) => return Node::And(args),

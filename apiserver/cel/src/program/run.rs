@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
+    Inputs,
     plan::{Access, Call, Fold, Node},
     weight::{Use, Weight},
-    Inputs,
 };
 use crate::{
     constants::{CALL_COST_MAX, EVALUATION_DEPTH_MAX, MOVED_ITEMS_MAX, PATTERN_BYTES_FREE, PATTERN_BYTES_PER_COST},

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use super::{path::below, Rule, RuleResults, RuleTree};
+use super::{Rule, RuleResults, RuleTree, path::below};
 use crate::{
     constants::{MESSAGE_BYTES_MAX, OBJECT_COST_MAX},
     program::Inputs,
@@ -10,7 +10,7 @@ use crate::{
     value::{Error, Value},
 };
 use keelstone_machinery::{
-    field::{quoted, Causes, Path},
+    field::{Causes, Path, quoted},
     keyed_items::KeyedItems,
     status::Cause,
 };
@@ -181,7 +181,9 @@ impl State {
                     let name = &rule.name;
                     let why = match &error {
                         Error::Cost => {
-                            format!("'{error}': no further validation rules will be run due to call cost exceeds limit for rule: {name}")
+                            format!(
+                                "'{error}': no further validation rules will be run due to call cost exceeds limit for rule: {name}"
+                            )
                         }
                         error if *error == Error::no_overload() => {
                             let rest = "call arguments did not match a supported operator, function or macro signature for rule";

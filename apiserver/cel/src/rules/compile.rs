@@ -3,7 +3,7 @@
 use serde_json::Value as Json;
 
 use crate::{
-    check::{check, Env},
+    check::{Env, check},
     estimate::cost_max,
     program::Program,
     schema::Schema,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{lexer::Fault, parser::Parser, Expr, Fold, Item, Kind, RESULT};
+use super::{Expr, Fold, Item, Kind, RESULT, lexer::Fault, parser::Parser};
 use crate::value::Value;
 
 /// Makes nodes that all stand where the macro is called.

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
 use super::{
-    lexer::{tokens, Fault, Lexeme, Token},
+    Entry, Expr, Field, Id, Item, Kind, Tree,
+    lexer::{Fault, Lexeme, Token, tokens},
     literal::unescape,
-    macros, Entry, Expr, Field, Id, Item, Kind, Tree,
+    macros,
 };
 use crate::{
     constants::{DEPTH_MAX, EXPRESSION_CHARS_MAX},

@@ -1,11 +1,11 @@
 //! Policies and conditions on requests.
 
 use keelstone_cel::{
-    policy::{type_faults, validate, Patch, Policy, Subject, ValidationResult},
     Authorizer, Conditions, Decision, Question, Struct, Target, Type,
+    policy::{Patch, Policy, Subject, ValidationResult, type_faults, validate},
 };
 use keelstone_machinery::field::{Causes, Path};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// Allows only to get pods.
 struct Pods;

@@ -2,7 +2,7 @@
 
 use keelstone_cel::Rules;
 use keelstone_machinery::field::{Causes, Path};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 fn causes(causes: Causes) -> Vec<String> {
     causes.into_vec().into_iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect()

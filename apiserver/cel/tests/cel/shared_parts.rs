@@ -1,6 +1,6 @@
 //! Short expressions whose types or values hold one part many times.
 
-use keelstone_cel::{constants::NESTING_MAX, Env, Error, Inputs, Program};
+use keelstone_cel::{Env, Error, Inputs, Program, constants::NESTING_MAX};
 
 fn compile(text: &str) -> Result<Program, String> {
     Program::compile(&Env::default().with_bindings(), text).map_err(|issues| issues.to_string())

@@ -18,8 +18,8 @@ use std::{
 };
 
 use keelstone_env::{
-    bug::{self, Bug},
     Cost,
+    bug::{self, Bug},
 };
 use keelstone_machinery::meta;
 use serde::Serialize;
@@ -32,7 +32,7 @@ pub(crate) use kept::Transform;
 use crate::{
     constants::ODD_OBJECTS_MAX,
     error::{ClientError, ClientResult},
-    object::{object_key, Object},
+    object::{Object, object_key},
 };
 
 /// An object that does not fit its type, not even mended: its metadata, and why.

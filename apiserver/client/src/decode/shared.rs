@@ -17,7 +17,7 @@ use k8s_openapi::api::{
 
 use serde_json::{Error, Value};
 
-use super::{encode, typed, Decoder, Unreadable};
+use super::{Decoder, Unreadable, encode, typed};
 use crate::ClientResult;
 
 macro_rules! shared {

@@ -13,7 +13,7 @@ use k8s_openapi::api::{
 };
 use keelstone_machinery::{meta, testing::Choices};
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::*;
 

@@ -7,10 +7,10 @@ use std::{
 
 use indexmap::IndexMap;
 use k8s_openapi::{
+    Resource,
     api::core::v1::{Event, EventSource, ObjectReference},
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time},
     jiff::Timestamp,
-    Resource,
 };
 use keelstone_env::contained;
 use serde_json::json;

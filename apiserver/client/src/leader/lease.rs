@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::coordination::v1::Lease;
 use keelstone_env::bug::{self, Bug};
-use keelstone_machinery::fence::{FencingToken, FENCE_ANNOTATION};
+use keelstone_machinery::fence::{FENCE_ANNOTATION, FencingToken};
 
 use crate::{object::Object, store::parse_version};
 

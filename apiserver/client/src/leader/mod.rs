@@ -6,7 +6,7 @@ mod periods;
 mod vacancy;
 
 use std::{
-    future::{pending, Future},
+    future::{Future, pending},
     pin::pin,
     sync::Arc,
     time::Duration,
@@ -18,14 +18,14 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use keelstone_env::fault::{self, Point, Sight};
-use tokio::time::{sleep, sleep_until, timeout, timeout_at, Instant};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::{api::Api, client::Client, constants::LEASE_WRITE_PAUSE_MS, error::ClientResult, object::object_key};
 pub use leadership::Leadership;
 use leadership::Renewal;
 use lease::{epoch_of, holder_of, set_token, token_of, version};
-use periods::{lease_s_min, Periods};
+use periods::{Periods, lease_s_min};
 pub use vacancy::FailureDetector;
 use vacancy::Vacancy;
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::lease::{holder_of, token_of};
-use crate::{api::Api, Informer, InformerOptions};
+use crate::{Informer, InformerOptions, api::Api};
 
 /// Evidence that a process with a member of the store is gone. It only decides when the lease of a fenced holder is
 /// taken, so wrong evidence costs a change of leader and never safety.

@@ -5,12 +5,12 @@ use std::{
     io,
     path::PathBuf,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
     },
 };
 
-use http::{response, HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode, response};
 use keelstone_env::Env;
 use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};
 

@@ -4,8 +4,8 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
     time::Duration,
@@ -13,28 +13,28 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use http::{header, uri::PathAndQuery, HeaderValue, Request, Response, Uri};
+use http::{HeaderValue, Request, Response, Uri, header, uri::PathAndQuery};
 use http_body_util::{BodyExt, Full};
 use hyper::{
     body::{Body as _, Frame, Incoming, SizeHint},
-    client::conn::{http1, http2, TrySendError},
+    client::conn::{TrySendError, http1, http2},
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
-use keelstone_env::{one_task, BoxedIo, Calls, Env, HttpClient, TlsConnector};
+use keelstone_env::{BoxedIo, Calls, Env, HttpClient, TlsConnector, one_task};
 use tokio::{
     sync::watch,
     task::AbortHandle,
-    time::{timeout, timeout_at, Instant},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::{
-    streams::{Stream, Streams},
     Body, BoxError, TransportError,
+    streams::{Stream, Streams},
 };
 use crate::{
     client::copy,
     constants::{
-        CONNECTION_WINDOW_BYTES, CONNECT_ROUND_TRIPS, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS,
+        CONNECT_ROUND_TRIPS, CONNECTION_WINDOW_BYTES, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS,
         STREAM_WINDOW_BYTES,
     },
 };

@@ -1,25 +1,25 @@
 use std::{
     io,
     sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc, Weak,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::{header, HeaderValue, Request, Response, StatusCode, Uri};
+use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
 use keelstone_env::{ClientTls, Env};
 use keelstone_machinery::fence::FENCE_HEADER;
 use tokio::{sync::watch, time::Instant};
 
-use super::{master::Master, Body, ClusterPin, Transport, TransportError};
+use super::{Body, ClusterPin, Transport, TransportError, master::Master};
 use crate::{
     client::{copy, is_mutating},
     constants::{
         CONNECT_MS_MAX, FROZEN_SUSPECT_MS, PROBE_FAILURES_MIN, PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS,
-        READ_ATTEMPT_MS_MAX, RETURN_INTERVAL_MS, ROUNDS_MAX, ROUND_PAUSE_MS,
+        READ_ATTEMPT_MS_MAX, RETURN_INTERVAL_MS, ROUND_PAUSE_MS, ROUNDS_MAX,
     },
 };
 

@@ -13,14 +13,14 @@ use keelstone_client::{
 };
 use keelstone_env::Env;
 use keelstone_machinery::{
-    fence::{FENCED_PATH_PREFIX, FENCED_REASON, FENCE_ANNOTATION, FENCE_HEADER},
     ApiStatus,
+    fence::{FENCE_ANNOTATION, FENCE_HEADER, FENCED_PATH_PREFIX, FENCED_REASON},
 };
 use serde_json::json;
 use tokio::{
     sync::watch,
     task::JoinHandle,
-    time::{sleep, timeout, Instant},
+    time::{Instant, sleep, timeout},
 };
 
 use crate::fake::{FakeApi, Fault};

@@ -9,7 +9,7 @@ use crate::fake::{FakeApi, Fault};
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::{CancellationToken, Client, EventRecorder, LeaderConfig, LeaderElector};
 use serde_json::json;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 type Log = Arc<Mutex<Vec<(String, Instant)>>>;
 

@@ -10,20 +10,20 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use k8s_openapi::{
+    Resource,
     api::{
         apps::v1::{Deployment, ReplicaSet},
         coordination::v1::Lease,
         core::v1::{ConfigMap, Node, Pod, Service},
     },
-    Resource,
 };
 use keelstone_client::{
-    constants::RESPONSE_BYTES_MAX, Body, BoxError, Client, DeleteOptions, Informer, InformerOptions, Object, Patch,
-    PatchOptions, StoreEvent, Transport, TransportError,
+    Body, BoxError, Client, DeleteOptions, Informer, InformerOptions, Object, Patch, PatchOptions, StoreEvent,
+    Transport, TransportError, constants::RESPONSE_BYTES_MAX,
 };
 use keelstone_env::Env;
 use keelstone_machinery::gvk::GroupVersionResource;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const SOON: Duration = Duration::from_secs(10);
 

@@ -3,8 +3,8 @@
 use std::{
     io,
     sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -20,16 +20,16 @@ use hyper_util::{
 };
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::{
-    constants::{HTTP2_CONNECTIONS_MAX, PROBE_INTERVAL_MS, STREAMS_PER_CONNECTION_MAX},
     Body, ChangingTransport, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport,
     TransportError,
+    constants::{HTTP2_CONNECTIONS_MAX, PROBE_INTERVAL_MS, STREAMS_PER_CONNECTION_MAX},
 };
 use keelstone_env::{BoxedIo, ClientTls, Env, Listener, Net, ServerTls, TlsAcceptor, TlsStream};
 use keelstone_machinery::fence::FENCE_HEADER;
 use serde_json::json;
 use tokio::{
     io::AsyncWriteExt,
-    time::{sleep, timeout, Instant},
+    time::{Instant, sleep, timeout},
 };
 
 const STREAMS_OF_KUBE_APISERVER: u32 = 100;

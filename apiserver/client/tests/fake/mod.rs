@@ -16,17 +16,17 @@ use hyper::body::Frame;
 use keelstone_client::{Body, BoxError, Client, Transport, TransportError};
 use keelstone_env::Env;
 use keelstone_machinery::{
+    ApiResult, ApiStatus,
     gvk::GroupResource,
-    history_header::{History, HISTORY_HEADER},
+    history_header::{HISTORY_HEADER, History},
     meta, percent,
     selector::LabelSelector,
     status::{Cause, Details},
-    ApiResult, ApiStatus,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     sync::watch,
-    time::{sleep, Instant},
+    time::{Instant, sleep},
 };
 
 /// A fault that strikes requests.

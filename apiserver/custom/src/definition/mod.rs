@@ -20,7 +20,7 @@ use keelstone_machinery::{
     meta,
     validation::{dns1035_label, dns1123_subdomain},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 pub use status::{condition, is_established, names_in_use, set_condition, settle};
 pub use warnings::warnings;
@@ -288,23 +288,53 @@ mod tests {
     #[test]
     fn faults_of_names_and_versions_are_found() {
         let cases: [Case; 10] = [
-            (|d| d["metadata"]["name"] = "x".into(), "metadata.name: Invalid value: \"x\": must be spec.names.plural+\".\"+spec.group"),
-            (|d| d["spec"]["scope"] = "Other".into(), "spec.scope: Unsupported value: \"Other\": supported values: \"Cluster\", \"Namespaced\""),
-            (|d| d["spec"]["names"]["listKind"] = "Widget".into(), "spec.names.listKind: Invalid value: \"Widget\": kind and listKind may not be the same"),
-            (|d| d["spec"]["versions"][0]["schema"] = Value::Null, "spec.versions[0].schema.openAPIV3Schema: Required value"),
-            (|d| d["spec"]["versions"][0]["additionalPrinterColumns"] = json!([{"name": "a", "type": "x", "jsonPath": ".a"}]),
-                "spec.additionalPrinterColumns[0].type: Invalid value: \"x\": must be one of boolean,date,integer,number,string"),
-            (|d| d["spec"]["versions"][0]["subresources"] = json!({"scale": {"specReplicasPath": ".a", "statusReplicasPath": ".status.b"}}),
-                "spec.subresources.scale.specReplicasPath: Invalid value: \".a\": should be a json path under .spec"),
-            (|d| d["spec"]["versions"][0]["selectableFields"] = json!([{"jsonPath": ".spec.none"}]),
-                "spec.selectableFields[0].jsonPath: Invalid value: \".spec.none\": is an invalid path: does not refer to a valid field"),
-            (|d| d["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["anyOf"] = json!([{"properties": {"a": {}}}]),
+            (
+                |d| d["metadata"]["name"] = "x".into(),
+                "metadata.name: Invalid value: \"x\": must be spec.names.plural+\".\"+spec.group",
+            ),
+            (
+                |d| d["spec"]["scope"] = "Other".into(),
+                "spec.scope: Unsupported value: \"Other\": supported values: \"Cluster\", \"Namespaced\"",
+            ),
+            (
+                |d| d["spec"]["names"]["listKind"] = "Widget".into(),
+                "spec.names.listKind: Invalid value: \"Widget\": kind and listKind may not be the same",
+            ),
+            (
+                |d| d["spec"]["versions"][0]["schema"] = Value::Null,
+                "spec.versions[0].schema.openAPIV3Schema: Required value",
+            ),
+            (
+                |d| {
+                    d["spec"]["versions"][0]["additionalPrinterColumns"] =
+                        json!([{"name": "a", "type": "x", "jsonPath": ".a"}])
+                },
+                "spec.additionalPrinterColumns[0].type: Invalid value: \"x\": must be one of boolean,date,integer,number,string",
+            ),
+            (
+                |d| {
+                    d["spec"]["versions"][0]["subresources"] =
+                        json!({"scale": {"specReplicasPath": ".a", "statusReplicasPath": ".status.b"}})
+                },
+                "spec.subresources.scale.specReplicasPath: Invalid value: \".a\": should be a json path under .spec",
+            ),
+            (
+                |d| d["spec"]["versions"][0]["selectableFields"] = json!([{"jsonPath": ".spec.none"}]),
+                "spec.selectableFields[0].jsonPath: Invalid value: \".spec.none\": is an invalid path: does not refer to a valid field",
+            ),
+            (
+                |d| d["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["anyOf"] = json!([{"properties": {"a": {}}}]),
                 "spec.validation.openAPIV3Schema.properties[a]: Required value: because it is defined in \
-                 spec.validation.openAPIV3Schema.anyOf[0].properties[a]"),
-            (|d| d["spec"]["preserveUnknownFields"] = true.into(),
-                "spec.preserveUnknownFields: Invalid value: true: cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"),
-            (|d| d["spec"]["conversion"] = json!({"strategy": "Webhook"}),
-                "spec.conversion.webhookClientConfig: Required value: required when strategy is set to Webhook"),
+                 spec.validation.openAPIV3Schema.anyOf[0].properties[a]",
+            ),
+            (
+                |d| d["spec"]["preserveUnknownFields"] = true.into(),
+                "spec.preserveUnknownFields: Invalid value: true: cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead",
+            ),
+            (
+                |d| d["spec"]["conversion"] = json!({"strategy": "Webhook"}),
+                "spec.conversion.webhookClientConfig: Required value: required when strategy is set to Webhook",
+            ),
         ];
         for (change, wanted) in cases {
             let found = errors(change);
@@ -318,16 +348,32 @@ mod tests {
         for (schema, wanted) in [
             (json!({}), ".type: Required value: must not be empty for specified object fields"),
             (json!({"type": "array"}), ".items: Required value: must be specified"),
-            (json!({"type": "object", "anyOf": [{"type": "object"}]}), ".anyOf[0].type: Forbidden: must be empty to be structural"),
-            (json!({"type": "object", "uniqueItems": true}),
-                ".uniqueItems: Forbidden: uniqueItems cannot be set to true since the runtime complexity becomes quadratic"),
+            (
+                json!({"type": "object", "anyOf": [{"type": "object"}]}),
+                ".anyOf[0].type: Forbidden: must be empty to be structural",
+            ),
+            (
+                json!({"type": "object", "uniqueItems": true}),
+                ".uniqueItems: Forbidden: uniqueItems cannot be set to true since the runtime complexity becomes quadratic",
+            ),
             (json!({"type": "object", "$ref": "x"}), ".$ref: Forbidden: $ref is not supported"),
-            (json!({"type": "string", "pattern": "("}), ".pattern: Invalid value: \"(\": must be a valid regular expression, but isn't"),
-            (json!({"type": "string", "x-kubernetes-list-type": "map"}),
-                ".type: Invalid value: \"string\": must be array if x-kubernetes-list-type is specified"),
+            (
+                json!({"type": "string", "pattern": "("}),
+                ".pattern: Invalid value: \"(\": must be a valid regular expression, but isn't",
+            ),
+            (
+                json!({"type": "string", "x-kubernetes-list-type": "map"}),
+                ".type: Invalid value: \"string\": must be array if x-kubernetes-list-type is specified",
+            ),
             (json!({"type": "integer", "default": "x"}), ".default: Invalid value: \"string\""),
-            (json!({"type": "object", "default": {"a": 1}}), ".default: Invalid value: {\"a\":1}: must not have unknown fields"),
-            (json!({"type": "object", "x-kubernetes-validations": [{"rule": "self.none > 1"}]}), ".x-kubernetes-validations[0].rule: "),
+            (
+                json!({"type": "object", "default": {"a": 1}}),
+                ".default: Invalid value: {\"a\":1}: must not have unknown fields",
+            ),
+            (
+                json!({"type": "object", "x-kubernetes-validations": [{"rule": "self.none > 1"}]}),
+                ".x-kubernetes-validations[0].rule: ",
+            ),
         ] {
             let found = schema_errors(schema);
             let wanted = format!("{at}{wanted}");

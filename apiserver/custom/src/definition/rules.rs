@@ -7,9 +7,9 @@ use keelstone_machinery::field::{Causes, Path};
 use serde_json::Value;
 
 use super::{
-    default_values, items,
+    Depth, default_values, items,
     keywords::{is_set, sets_only},
-    structure, text, Depth,
+    structure, text,
 };
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];

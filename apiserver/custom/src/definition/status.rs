@@ -6,9 +6,9 @@ use keelstone_machinery::{
     field::{Causes, Path},
     meta,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{items, structure, text, APPROVAL};
+use super::{APPROVAL, items, structure, text};
 
 /// The condition of this type, if there is one.
 pub fn condition<'a>(definition: &'a Value, kind: &str) -> Option<&'a Value> {

@@ -6,7 +6,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use super::{items, rules, text, Depth};
+use super::{Depth, items, rules, text};
 use crate::{
     constants::{DEPRECATION_WARNING_BYTES_MAX, SELECTABLE_FIELDS_MAX},
     schema::Schema,
@@ -170,8 +170,7 @@ fn check_selectable(spec: &Value, at: &Path, causes: &mut Causes) {
                     causes.invalid(&at, path, "must not point to fields in metadata");
                 }
                 Ok(found) if !["string", "boolean", "integer"].contains(&found.kind.as_str()) => {
-                    let detail =
-                        "must point to a field of type string, boolean or integer. Enum string fields and strings \
+                    let detail = "must point to a field of type string, boolean or integer. Enum string fields and strings \
                                   with formats are allowed.";
                     causes.invalid(&at, path, detail);
                 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::fields::{Element, FieldSet};
-use super::typed::{self, Node, NO_FIELDS};
+use super::typed::{self, NO_FIELDS, Node};
 use crate::{schema::Schema, zeros};
 
 #[derive(Debug, Default, PartialEq)]

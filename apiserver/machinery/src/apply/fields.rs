@@ -1,6 +1,6 @@
 //! Sets of fields, and their form in managedFields (FieldsV1).
 
-use std::collections::{btree_map::Entry, BTreeMap};
+use std::collections::{BTreeMap, btree_map::Entry};
 use std::fmt::Write;
 
 use serde_json::{Map, Value};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::constants::UPDATE_MANAGERS_MAX;
 use crate::field::quoted;

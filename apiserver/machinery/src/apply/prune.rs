@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::Writer;
 use super::fields::{Element, FieldSet};
 use super::managed::{Entry, FIXED};
 use super::typed::{self, Node};
-use super::Writer;
 use crate::status::ApiResult;
 
 impl Writer<'_> {

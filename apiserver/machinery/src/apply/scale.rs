@@ -1,7 +1,7 @@
 //! The owners of a replica count. It is one field of two objects, the workload and its Scale, and has its owners in the
 //! workload's managedFields.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::fields::FieldSet;
 use super::managed::{self, Entry};

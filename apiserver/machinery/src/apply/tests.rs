@@ -211,9 +211,11 @@ fn the_number_of_update_managers_is_bounded() {
     }
     let owners = owners(&object);
     assert_eq!(owners.len(), 1 + crate::constants::UPDATE_MANAGERS_MAX);
-    assert!(owners
-        .iter()
-        .any(|(name, fields)| name == "ancient-changes" && fields.contains(&".metadata.labels.l0".to_owned())));
+    assert!(
+        owners
+            .iter()
+            .any(|(name, fields)| name == "ancient-changes" && fields.contains(&".metadata.labels.l0".to_owned()))
+    );
 }
 
 proptest! {

@@ -9,7 +9,7 @@ use crate::field::quoted;
 use crate::schema::Schema;
 use crate::zeros;
 
-use super::fields::{canonical, Element, FieldSet};
+use super::fields::{Element, FieldSet, canonical};
 
 pub static NO_FIELDS: LazyLock<Map<String, Value>> = LazyLock::new(Map::new);
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use super::compare::{compare_stored, Comparison};
-use super::{keys, managed::Entry, typed, Writer};
+use super::compare::{Comparison, compare_stored};
+use super::{Writer, keys, managed::Entry, typed};
 use crate::{meta, schema::Schema, status::ApiResult, zeros};
 
 /// The versions of a kind.

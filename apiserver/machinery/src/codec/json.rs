@@ -3,14 +3,14 @@
 use std::fmt;
 
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_json::{map::Entry, Map, Number, Value};
+use serde_json::{Map, Number, Value, map::Entry};
 
 use crate::constants::{BODY_DEPTH_MAX, BODY_VALUES_MAX};
-use crate::field::{quoted, Step};
+use crate::field::{Step, quoted};
 use crate::readable::{Fault, RESERVED_KEY};
 use crate::status::{ApiResult, ApiStatus};
 
-use super::{too_many_values, yaml_fraction, Decoded, Duplicates};
+use super::{Decoded, Duplicates, too_many_values, yaml_fraction};
 
 /// Of a field given twice the later value wins. If the kind's types are known (`is_typed`), a later map or list is laid
 /// over the earlier one, as the reference reads it.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::{
-    protobuf::{encode, envelope_begin, message, ENVELOPE_END},
+    protobuf::{ENVELOPE_END, encode, envelope_begin, message},
     wire::put_bytes,
 };
 use crate::{meta, status::ApiResult};

@@ -2,13 +2,13 @@
 
 use std::cell::Cell;
 
-use base64::engine::general_purpose::STANDARD;
 use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use crate::constants::{BODY_DEPTH_MAX, BODY_VALUES_MAX};
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts, TypeId, WireField};
-use crate::gvk::{parse_api_version, GroupVersionKind};
+use crate::gvk::{GroupVersionKind, parse_api_version};
 use crate::meta;
 use crate::readable::{self, Fault};
 use crate::status::{ApiResult, ApiStatus};
@@ -16,7 +16,7 @@ use crate::status::{ApiResult, ApiStatus};
 use super::duration;
 use super::time::is_writable;
 use super::too_many_values;
-use super::wire::{put_bytes, put_double, put_int, put_length, Raw, Reader};
+use super::wire::{Raw, Reader, put_bytes, put_double, put_int, put_length};
 
 pub(super) const MAGIC: &[u8] = b"k8s\0";
 

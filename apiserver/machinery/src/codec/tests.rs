@@ -1,7 +1,7 @@
 use proptest::prelude::*;
-use serde_json::{json, Map};
+use serde_json::{Map, json};
 
-use crate::facts::{disabled_fields, Facts, Shape, TypeFacts, TypeId};
+use crate::facts::{Facts, Shape, TypeFacts, TypeId, disabled_fields};
 use crate::quantity::Quantity;
 use crate::{meta, schema};
 

@@ -7,17 +7,17 @@ mod scalar;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use libyaml_safer::{Encoding, Event, EventData, Parser};
 use serde_json::{Map, Value};
 
 use crate::constants::{BODY_BYTES_MAX, BODY_DEPTH_MAX, BODY_VALUES_MAX, YAML_BUFFER_BYTES, YAML_VALUES_FREE};
-use crate::field::{quoted, Step};
+use crate::field::{Step, quoted};
 use crate::readable::{Fault, RESERVED_KEY};
 use crate::status::{ApiResult, ApiStatus};
 
-use super::{too_many_values, Decoded, Duplicates};
+use super::{Decoded, Duplicates, too_many_values};
 pub(super) use emit::encode;
 use scalar::Scalar;
 

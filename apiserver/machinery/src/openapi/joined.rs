@@ -6,7 +6,7 @@ use prost::Message;
 use serde_json::Value;
 
 use super::schemas::Version;
-use super::{gnostic, info, parts, v3_path, Described};
+use super::{Described, gnostic, info, parts, v3_path};
 
 /// The paths and definitions that a group version brings into the document.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,14 +1,14 @@
 //! Operations of the served resources.
 
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::codec;
-use crate::gvk::{api_version, GroupVersionKind};
+use crate::gvk::{GroupVersionKind, api_version};
 use crate::patch;
 use crate::resource_info::ResourceInfo;
 
-use super::schemas::{Schemas, Version, PATCH};
 use super::Described;
+use super::schemas::{PATCH, Schemas, Version};
 
 /// The content types of a kind.
 struct Forms {

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::facts::{Facts, FieldFacts, ListType, Shape, TypeFacts, TypeId};
 use crate::gvk::GroupVersionKind;
 use crate::resource_info::ResourceInfo;
 
-use super::docs::{self, TypeDocs};
 use super::SELECTABLE_FIELDS;
+use super::docs::{self, TypeDocs};
 
 /// The version of the document that a definition is for; the two refer to types and describe references differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use crate::gvk::GroupVersionKind;
 use crate::status::{ApiResult, ApiStatus};
 use crate::zeros;
 
-use super::{merge::drop_nulls, JSON_PATCH, MERGE_PATCH};
+use super::{JSON_PATCH, MERGE_PATCH, merge::drop_nulls};
 
 const DIRECTIVE: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
@@ -410,9 +410,11 @@ mod tests {
             Ok(json!({"tolerations": [{"key": "b"}]})),
             "a list without a strategy is replaced"
         );
-        assert!(patched(containers(), json!({"containers": [{"image": "x"}]}))
-            .unwrap_err()
-            .contains("does not contain declared merge key: name"));
+        assert!(
+            patched(containers(), json!({"containers": [{"image": "x"}]}))
+                .unwrap_err()
+                .contains("does not contain declared merge key: name")
+        );
     }
 
     #[test]
@@ -438,11 +440,13 @@ mod tests {
             ),
             Ok(json!({"volumes": [{"name": "v", "hostPath": {"path": "/"}}]}))
         );
-        assert!(patched(
-            json!({"volumes": [{"name": "v"}]}),
-            json!({"volumes": [{"name": "v", "hostPath": {}, "$retainKeys": ["name"]}]})
-        )
-        .is_err());
+        assert!(
+            patched(
+                json!({"volumes": [{"name": "v"}]}),
+                json!({"volumes": [{"name": "v", "hostPath": {}, "$retainKeys": ["name"]}]})
+            )
+            .is_err()
+        );
     }
 
     /// The expected answers come from the reference's own library.

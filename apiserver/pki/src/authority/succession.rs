@@ -2,10 +2,10 @@
 
 use yasna::{DERWriter, Tag};
 
-use super::{write_algorithm, write_bits, write_extension, write_time, BASIC_CONSTRAINTS, KEY_USAGE};
+use super::{BASIC_CONSTRAINTS, KEY_USAGE, write_algorithm, write_bits, write_extension, write_time};
 use crate::{
-    certificate::{labeled, to_pem},
     Authority, AuthorityError, Certificate,
+    certificate::{labeled, to_pem},
 };
 
 const SUBJECT_KEY: &[u64] = &[2, 5, 29, 14];

@@ -4,12 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_machinery::{
-    field::{Causes, Path},
     ResourceInfo, SubresourceInfo,
+    field::{Causes, Path},
 };
 use keelstone_registry::{Column, NoHook, Registry, Resource, ResourceStore, WriteContext, WriteRequest};
-use keelstone_storage::{testing::MemoryKv, Cacher, StoredObject};
-use serde_json::{json, Value};
+use keelstone_storage::{Cacher, StoredObject, testing::MemoryKv};
+use serde_json::{Value, json};
 
 static WIDGETS: ResourceInfo = ResourceInfo {
     group: "test.io",

@@ -1,10 +1,10 @@
 //! Deletion: grace periods, finalizers, propagation and preconditions.
 
-use crate::common::{create, request, widget, world, World};
+use crate::common::{World, create, request, widget, world};
 use keelstone_machinery::meta;
 use keelstone_machinery::status::ApiResult;
 use keelstone_registry::{DeleteOptions, Deleted, ListParams, NoHook, Propagation};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 async fn delete(w: &World, name: &str, options: DeleteOptions) -> ApiResult<Deleted> {
     w.widgets.delete(&request(), "d", name, &options, &NoHook).await

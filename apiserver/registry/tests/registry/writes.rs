@@ -9,7 +9,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{ListParams, NoHook, Operation, PatchRequest, WriteHook, WriteRequest};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 #[tokio::test]
 async fn a_new_object_gets_its_system_fields_and_defaults() {
@@ -44,7 +44,12 @@ async fn wrong_objects_are_refused_and_change_nothing() {
         object.pointer_mut(parent).unwrap()[field] = value;
         cases.push((object, code, message));
     };
-    with("/kind", "Gadget".into(), 400, "the API version in the data (test.io/v1, Kind=Gadget) does not match the expected API version (test.io/v1, Kind=Widget)");
+    with(
+        "/kind",
+        "Gadget".into(),
+        400,
+        "the API version in the data (test.io/v1, Kind=Gadget) does not match the expected API version (test.io/v1, Kind=Widget)",
+    );
     with(
         "/metadata/namespace",
         "other".into(),

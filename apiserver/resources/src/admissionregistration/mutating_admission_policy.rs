@@ -1,8 +1,8 @@
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use keelstone_registry::Column;
 use serde_json::Value;
 
-use super::{policy, GROUP};
+use super::{GROUP, policy};
 use crate::check;
 use crate::columns::{self, column};
 use crate::json::{at, has, items, text};

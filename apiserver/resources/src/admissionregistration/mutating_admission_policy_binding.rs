@@ -1,6 +1,6 @@
 use keelstone_machinery::ResourceInfo;
 
-use super::{policy, GROUP};
+use super::{GROUP, policy};
 use crate::json::at;
 use crate::kind::Kind;
 use crate::strategy;

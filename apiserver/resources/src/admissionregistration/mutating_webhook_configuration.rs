@@ -1,7 +1,7 @@
 use keelstone_machinery::ResourceInfo;
 use keelstone_registry::Column;
 
-use super::{webhook, GROUP};
+use super::{GROUP, webhook};
 use crate::columns::{self, column};
 use crate::json::{default_if_absent, items, items_mut};
 use crate::kind::Kind;
@@ -39,7 +39,7 @@ pub static MUTATING_WEBHOOK_CONFIGURATIONS: Kind = Kind {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::{constants::MATCH_CONDITIONS_MAX, testing::errors};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use keelstone_machinery::{field::Causes, validation};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{check_name, match_conditions, mutating_admission_policy::PATCHES, rules};
 use crate::check;

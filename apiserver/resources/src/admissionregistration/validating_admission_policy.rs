@@ -1,10 +1,10 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes};
 use keelstone_registry::Column;
 use serde_json::Value;
 
-use super::{policy, GROUP};
+use super::{GROUP, policy};
 use crate::check;
 use crate::columns::{self, column};
 use crate::conditions;

@@ -1,9 +1,9 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use serde_json::Value;
 
-use super::{policy, GROUP};
+use super::{GROUP, policy};
 use crate::check;
 use crate::json::{at, items};
 use crate::kind::Kind;

@@ -1,6 +1,6 @@
 use keelstone_machinery::ResourceInfo;
 
-use super::{mutating_webhook_configuration::COLUMNS, webhook, GROUP};
+use super::{GROUP, mutating_webhook_configuration::COLUMNS, webhook};
 use crate::columns;
 use crate::json::items;
 use crate::kind::Kind;

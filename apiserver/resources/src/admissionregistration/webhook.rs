@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{constants::REVIEWS, field::Causes, validation};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{check_name, match_conditions, rules};
 use crate::check;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use keelstone_custom::Version;
-use keelstone_machinery::{field::Causes, meta, schema::Schema, validation, ApiResult, ResourceInfo};
+use keelstone_machinery::{ApiResult, ResourceInfo, field::Causes, meta, schema::Schema, validation};
 use keelstone_registry::{Column, Resource, Scale, WriteContext};
 use serde_json::Value;
 

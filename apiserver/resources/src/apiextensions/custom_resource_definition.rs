@@ -1,11 +1,12 @@
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use keelstone_custom::definition::{self, is_established};
 use keelstone_machinery::{
+    ResourceInfo, SubresourceInfo,
     field::{Causes, Path},
-    meta, ResourceInfo, SubresourceInfo,
+    meta,
 };
-use keelstone_registry::{newly_found, Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use keelstone_registry::{Column, Resource, WriteContext, newly_found};
+use serde_json::{Value, json};
 
 use crate::columns::{self, cell, column, wide};
 use crate::json::{at, copy, flag, is_empty, items, set, text};

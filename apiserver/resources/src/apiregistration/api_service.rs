@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, meta, validation, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, meta, validation};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::columns::{self, column};
@@ -155,7 +155,9 @@ mod tests {
         assert_eq!(of("v1.", &[("group", json!(""))]), [""; 0]);
         assert_eq!(
             of("v2.g.example", &[]),
-            ["metadata.name: Invalid value: \"v2.g.example\": must be `spec.version+\".\"+spec.group`: \"v1.g.example\""]
+            [
+                "metadata.name: Invalid value: \"v2.g.example\": must be `spec.version+\".\"+spec.group`: \"v1.g.example\""
+            ]
         );
     }
 

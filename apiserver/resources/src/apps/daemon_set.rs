@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, meta::TEMPLATE_GENERATION, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, meta::TEMPLATE_GENERATION};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{rolling_update, workload};
 use crate::check;

@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes};
 use keelstone_registry::{Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{rolling_update, workload};
 use crate::check;
@@ -197,7 +197,9 @@ mod tests {
         assert!(changed(|_| {}).is_empty());
         assert_eq!(
             changed(|s| s["template"]["metadata"]["labels"]["app"] = "b".into()),
-            vec!["spec.template.metadata.labels: Invalid value: {\"app\":\"b\"}: `selector` does not match template `labels`"]
+            vec![
+                "spec.template.metadata.labels: Invalid value: {\"app\":\"b\"}: `selector` does not match template `labels`"
+            ]
         );
         // Without a selector nothing is selected, so the labels do not match either: Kubernetes says both.
         let missing = changed(|s| s["selector"] = Value::Null);

@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, validation};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{rolling_update, workload};
 use crate::check;

@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::metrics;
 use crate::check;

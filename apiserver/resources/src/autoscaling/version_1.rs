@@ -1,8 +1,8 @@
 //! HorizontalPodAutoscaler as autoscaling/v1 has it: one number for the CPU. All else is kept in annotations, as JSON.
 
-use keelstone_machinery::{gvk::GroupVersionKind, schema, zeros, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, gvk::GroupVersionKind, schema, zeros};
 use keelstone_registry::Resource;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::horizontal_pod_autoscaler::HORIZONTAL_POD_AUTOSCALERS;
 use crate::json::{at, child, default_if_absent, embedded, has, int, items, remove, set, text};
@@ -176,11 +176,7 @@ fn metric_to_stored(metric: &Value, measured: &str) -> Value {
 /// The percentage of a metric of the CPU; null for other metrics.
 fn cpu_percent<'a>(metric: &'a Value, measured: &str) -> &'a Value {
     let is_cpu = text(metric, "type") == "Resource" && text(metric, "resource.name") == "cpu";
-    if is_cpu {
-        at(metric, &format!("resource.{measured}.averageUtilization"))
-    } else {
-        &Value::Null
-    }
+    if is_cpu { at(metric, &format!("resource.{measured}.averageUtilization")) } else { &Value::Null }
 }
 
 fn cpu_metric(measured: &str, percent: &Value) -> Value {

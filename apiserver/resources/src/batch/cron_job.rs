@@ -1,5 +1,5 @@
 use keelstone_cron::Schedule;
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes};
 use keelstone_registry::Column;
 use serde_json::Value;
 

@@ -33,11 +33,7 @@ fn interval(text: &str, completions: i64) -> Result<(i64, i64), String> {
     let parts: Vec<&str> = text.split('-').collect();
     let index = |part: &str| {
         let index: i64 = part.parse().map_err(|_| format!("cannot convert string to integer for index: \"{part}\""))?;
-        if index >= completions {
-            Err(format!("too large index: \"{part}\""))
-        } else {
-            Ok(index)
-        }
+        if index >= completions { Err(format!("too large index: \"{part}\"")) } else { Ok(index) }
     };
     match parts[..] {
         [one] => index(one).map(|index| (index, index)),

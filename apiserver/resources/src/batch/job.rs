@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, selector::LabelSelector, validation, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, selector::LabelSelector, validation};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{job_spec, job_status};
 use crate::apps::workload;

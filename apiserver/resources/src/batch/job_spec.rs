@@ -1,7 +1,7 @@
 //! The specification of a job, alone or in a CronJob's template.
 
 use keelstone_machinery::field::Causes;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{failure_policy, job, job_status, success_policy};
 use crate::check;

@@ -1,10 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::prelude::{Engine, BASE64_STANDARD};
-use keelstone_machinery::{field::Causes, meta, validation, ResourceInfo, SubresourceInfo};
-use keelstone_pki::{certificates_lossy, CertificateError, Request, USAGES};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, meta, validation};
+use keelstone_pki::{CertificateError, Request, USAGES, certificates_lossy};
 use keelstone_registry::{Column, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::signer;
 use crate::check;

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use keelstone_machinery::{field::Causes, validation, ResourceInfo};
-use keelstone_pki::{certificates_lossy, CertificateError};
+use keelstone_machinery::{ResourceInfo, field::Causes, validation};
+use keelstone_pki::{CertificateError, certificates_lossy};
 use keelstone_registry::Column;
 use serde_json::Value;
 

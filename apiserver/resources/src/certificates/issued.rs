@@ -1,7 +1,7 @@
 //! The rules of a pod's certificate as its signer hands it over.
 
 use keelstone_machinery::field::Causes;
-use keelstone_pki::{certificates_lossy, Certificate, PublicKey};
+use keelstone_pki::{Certificate, PublicKey, certificates_lossy};
 use serde_json::Value;
 
 use crate::check;
@@ -89,7 +89,7 @@ fn wrong_time(now_unix_s: i64, object: &Value, leaf: &Certificate) -> Option<(&'
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base64::prelude::{Engine, BASE64_STANDARD};
+    use base64::prelude::{BASE64_STANDARD, Engine};
     use keelstone_machinery::{meta::rfc3339_from_unix, testing::sound};
     use keelstone_pki::{Authority, Request, Terms};
     use rcgen::{CertificateParams, KeyPair};

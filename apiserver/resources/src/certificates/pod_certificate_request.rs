@@ -1,5 +1,5 @@
-use base64::prelude::{Engine, BASE64_STANDARD};
-use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, validation};
 use keelstone_pki::{KeyKind, PublicKey, Request};
 use keelstone_registry::{Column, WriteContext};
 use serde_json::Value;

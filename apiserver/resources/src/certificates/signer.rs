@@ -48,11 +48,7 @@ pub fn check_name(causes: &mut Causes, path: &str, name: &str) {
 pub fn pod_certificate_s_max(name: &str) -> i64 {
     let domain = name.split('/').next().unwrap_or_default();
     let is_kubernetes = domain == "kubernetes.io" || domain.ends_with(".kubernetes.io");
-    if is_kubernetes {
-        24 * 3600
-    } else {
-        91 * 24 * 3600
-    }
+    if is_kubernetes { 24 * 3600 } else { 91 * 24 * 3600 }
 }
 
 /// The faults in the name of a ClusterTrustBundle of this signer, or of a bundle without signer if `signer` is empty.

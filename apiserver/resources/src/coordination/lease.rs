@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use keelstone_registry::{Column, Resource};
 use serde_json::Value;
 

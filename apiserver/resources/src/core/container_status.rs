@@ -137,7 +137,7 @@ fn restarts(container: &Value, pod: &Value, code: i64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::{testing::context, Pods};
+    use crate::{Pods, testing::context};
     use keelstone_machinery::field::Causes;
     use keelstone_registry::{Resource, WriteContext};
     use serde_json::json;

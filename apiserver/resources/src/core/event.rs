@@ -1,5 +1,5 @@
-use keelstone_machinery::{field::Causes, ResourceInfo};
-use keelstone_registry::{constants::EVENT_TTL_S, Column, Resource};
+use keelstone_machinery::{ResourceInfo, field::Causes};
+use keelstone_registry::{Column, Resource, constants::EVENT_TTL_S};
 use serde_json::Value;
 
 use crate::check;

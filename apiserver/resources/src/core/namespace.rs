@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes};
 use keelstone_registry::{Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::columns::{self, column};

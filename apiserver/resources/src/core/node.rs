@@ -1,12 +1,12 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, meta};
 use keelstone_registry::{Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::address;
 use crate::check;
-use crate::columns::{self, column, wide, NONE, UNKNOWN};
+use crate::columns::{self, NONE, UNKNOWN, column, wide};
 use crate::json::{
     at, default_if_absent, embedded, entries, flag, get_mut, has, int, is_empty, is_new, items, remove, set, text,
 };
@@ -58,11 +58,7 @@ fn status(object: &Value) -> String {
         "True" => "Ready",
         _ => "NotReady",
     };
-    if flag(object, "spec.unschedulable") {
-        format!("{ready},SchedulingDisabled")
-    } else {
-        ready.to_owned()
-    }
+    if flag(object, "spec.unschedulable") { format!("{ready},SchedulingDisabled") } else { ready.to_owned() }
 }
 
 fn roles(object: &Value) -> String {

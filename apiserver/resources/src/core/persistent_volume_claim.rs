@@ -1,10 +1,10 @@
-use keelstone_machinery::{field::Causes, quantity::Quantity, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, quantity::Quantity};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::columns::{self, column, wide};
-use crate::core::persistent_volume::{access_modes, check_access_modes, class, CLASS_ANNOTATION};
+use crate::core::persistent_volume::{CLASS_ANNOTATION, access_modes, check_access_modes, class};
 use crate::equal;
 use crate::json::{at, child, default_if_absent, default_if_zero, entries, get_mut, has, is_empty, remove, set, text};
 use crate::kind::Kind;

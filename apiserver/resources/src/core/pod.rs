@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
-use keelstone_registry::{newly_wrong, Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, meta};
+use keelstone_registry::{Column, Resource, WriteContext, newly_wrong};
+use serde_json::{Value, json};
 
 use super::{container_status, pod_debug, pod_resize, pod_row, pod_status, pod_update};
 use crate::equal;
@@ -220,11 +220,7 @@ impl Resource for Pods {
     }
 
     fn warnings_as_sent(&self, object: &Value) -> Vec<String> {
-        if text(object, "spec.os.name") == "windows" {
-            Vec::new()
-        } else {
-            app_armor::warnings(object, "")
-        }
+        if text(object, "spec.os.name") == "windows" { Vec::new() } else { app_armor::warnings(object, "") }
     }
 
     fn columns(&self) -> &'static [Column] {

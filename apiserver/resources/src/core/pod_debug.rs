@@ -1,9 +1,9 @@
 //! The subresource `ephemeralcontainers` of pods: containers that join a running pod for debugging.
 
 use keelstone_machinery::field::Causes;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::pod::{is_static, INFO};
+use super::pod::{INFO, is_static};
 use crate::check;
 use crate::equal;
 use crate::json::{at, by_name, copy, items, text};
@@ -39,7 +39,7 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
 mod tests {
     use crate::core::pod::Pods;
     use crate::testing::update_errors_of;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn pod(debuggers: &Value) -> Value {
         json!({"metadata": {}, "spec": {"containers": [{"name": "a", "image": "x"}], "ephemeralContainers": debuggers}})

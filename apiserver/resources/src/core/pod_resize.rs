@@ -126,7 +126,7 @@ fn fixed(owner: &Value) -> Value {
 mod tests {
     use crate::core::pod::Pods;
     use crate::testing::{update_errors_of, updated};
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn pod(resources: Value) -> Value {
         let container = json!({"name": "a", "image": "x", "resources": resources});

@@ -4,7 +4,7 @@ use keelstone_registry::Column;
 use serde_json::Value;
 
 use super::pod::is_finished;
-use crate::columns::{self, column, wide, NONE};
+use crate::columns::{self, NONE, column, wide};
 use crate::json::{at, flag, has, int, items, text};
 
 pub static COLUMNS: &[Column] = &[

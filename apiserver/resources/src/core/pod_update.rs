@@ -157,7 +157,7 @@ fn changed_fields(new: &Value, old: &Value) -> Vec<String> {
 mod tests {
     use crate::core::pod::Pods;
     use crate::testing::update_errors;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn pod() -> Value {
         json!({"spec": {

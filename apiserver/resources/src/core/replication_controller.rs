@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, selector::LabelSelector, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, selector::LabelSelector};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::apps::workload;
 use crate::check;

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, quantity::Quantity, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, quantity::Quantity};
 use keelstone_registry::Column;
 use serde_json::Value;
 

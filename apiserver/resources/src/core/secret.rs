@@ -1,5 +1,5 @@
 use base64::Engine as _;
-use keelstone_machinery::{field::Causes, meta, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, meta};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::Value;
 

@@ -1,12 +1,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes};
 use keelstone_registry::{Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{service_families::settle_families, service_validation};
 use crate::check;
-use crate::columns::{self, column, wide, NONE, UNKNOWN};
+use crate::columns::{self, NONE, UNKNOWN, column, wide};
 use crate::json::{
     at, child, copy, default_if_absent, default_if_zero, get_mut, has, int, is_empty, items, items_mut, remove, set,
     text,
@@ -209,11 +209,7 @@ fn ports(object: &Value) -> String {
             }
         })
         .collect();
-    if shown.is_empty() {
-        NONE.into()
-    } else {
-        shown.join(",")
-    }
+    if shown.is_empty() { NONE.into() } else { shown.join(",") }
 }
 
 fn external_addresses(object: &Value) -> String {
@@ -231,11 +227,7 @@ fn external_addresses(object: &Value) -> String {
             addresses.sort_unstable();
             addresses.dedup();
             addresses.extend(external);
-            if addresses.is_empty() {
-                "<pending>".into()
-            } else {
-                addresses.join(",")
-            }
+            if addresses.is_empty() { "<pending>".into() } else { addresses.join(",") }
         }
         _ => UNKNOWN.into(),
     }

@@ -1,6 +1,6 @@
 use keelstone_machinery::{ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::columns;
 use crate::json::{items_mut, text};

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use keelstone_machinery::field::Causes;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::service::{is_headless, is_unmanaged, join_cluster_ips};
 use super::service_validation::check_families;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{field::Causes, meta};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::service::has_health_port;
 use crate::address;

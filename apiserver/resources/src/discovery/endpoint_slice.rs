@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::Value;
 
@@ -41,11 +41,7 @@ static COLUMNS: &[Column] = &[
 const UNSET: &str = "<unset>";
 
 fn shown(list: &[String]) -> Value {
-    if list.is_empty() || list == [""] {
-        UNSET.into()
-    } else {
-        columns::at_most_three(list).into()
-    }
+    if list.is_empty() || list == [""] { UNSET.into() } else { columns::at_most_three(list).into() }
 }
 
 fn check_endpoint(endpoint: &Value, kind: &str, path: &str, causes: &mut Causes) {

@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use serde_json::Value;
 
 use crate::check;

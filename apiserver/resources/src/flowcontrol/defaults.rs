@@ -1,6 +1,6 @@
 //! The priority levels and flow schemas that every cluster has. The API server goes by them until an operator changes them.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// An object that is created at the first start.
 #[derive(Clone, Debug, PartialEq)]

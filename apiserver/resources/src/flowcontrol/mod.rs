@@ -9,7 +9,7 @@ use keelstone_machinery::meta;
 use keelstone_registry::WriteContext;
 use serde_json::Value;
 
-pub use defaults::{default_flow_objects, FlowObject};
+pub use defaults::{FlowObject, default_flow_objects};
 
 /// A write to the status also ignores the metadata that other kinds check.
 fn keep_metadata(context: &WriteContext, new: &mut Value, old: &Value) {

@@ -1,8 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use keelstone_machinery::{field::Causes, meta, validation, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, meta, validation};
 use keelstone_registry::{Column, WriteContext};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::address;
 use crate::check;

@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, validation, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, validation};
 use keelstone_registry::Column;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::address::{self, Cidr};
 use crate::check;

@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::columns::{self, column};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::field::Causes;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{containers, CONTAINER_LISTS};
+use super::{CONTAINER_LISTS, containers};
 use crate::check;
 use crate::json::{at, child, entries, has, is_empty, items, items_mut, set, text};
 

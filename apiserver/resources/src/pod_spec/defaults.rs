@@ -2,7 +2,7 @@
 //! pods and templates alike; `pod_only` to pods, after it.
 
 use keelstone_machinery::quantity::Quantity;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::image::default_pull_policy;
 use crate::json::{

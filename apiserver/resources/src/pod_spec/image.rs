@@ -41,11 +41,7 @@ fn is_reference(text: &str) -> bool {
 
 /// The imagePullPolicy of an image without one.
 pub fn default_pull_policy(reference: &str) -> &'static str {
-    if is_latest(reference) {
-        "Always"
-    } else {
-        "IfNotPresent"
-    }
+    if is_latest(reference) { "Always" } else { "IfNotPresent" }
 }
 
 #[cfg(test)]

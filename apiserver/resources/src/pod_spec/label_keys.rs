@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::field::Causes;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::json::{at, entries, get_mut, has, is_empty, items, items_mut, set, text};

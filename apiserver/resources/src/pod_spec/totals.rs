@@ -1,6 +1,6 @@
 //! Amounts that a pod has for all its containers together (`spec.resources`), beside the containers' own amounts.
 
-use keelstone_machinery::amounts::{of_containers, read, Amounts};
+use keelstone_machinery::amounts::{Amounts, of_containers, read};
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 

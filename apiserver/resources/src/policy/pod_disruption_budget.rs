@@ -1,6 +1,6 @@
-use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, validation};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::apps::rolling_update;
 use crate::check;

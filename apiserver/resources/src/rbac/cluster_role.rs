@@ -1,8 +1,8 @@
-use keelstone_machinery::{field::Causes, selector::LabelSelector, validation, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, selector::LabelSelector, validation};
 use keelstone_registry::{Column, Resource};
 use serde_json::Value;
 
-use super::{role, rules, GROUP};
+use super::{GROUP, role, rules};
 use crate::check;
 use crate::columns;
 use crate::json::{has, items};

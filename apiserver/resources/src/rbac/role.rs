@@ -1,8 +1,8 @@
-use keelstone_machinery::{field::Causes, validation, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, validation};
 use keelstone_registry::{Column, Resource};
 use serde_json::Value;
 
-use super::{rules, GROUP};
+use super::{GROUP, rules};
 use crate::columns;
 use crate::strategy;
 

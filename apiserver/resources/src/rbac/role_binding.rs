@@ -1,8 +1,8 @@
-use keelstone_machinery::{field::Causes, validation, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, validation};
 use keelstone_registry::{Column, Resource};
 use serde_json::Value;
 
-use super::{binding, GROUP};
+use super::{GROUP, binding};
 use crate::strategy;
 
 /// RoleBinding, rbac.authorization.k8s.io/v1.

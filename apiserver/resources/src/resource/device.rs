@@ -107,7 +107,7 @@ fn is_version(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{json, Map};
+    use serde_json::{Map, json};
 
     fn errors(more: Value) -> usize {
         let mut device = json!({"name": "a"});

@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, meta};
 use keelstone_registry::{Column, WriteContext};
 use serde_json::Value;
 

@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, meta, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes, meta};
 use keelstone_registry::Column;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check;
 use crate::columns::{self, column};
@@ -71,8 +71,7 @@ pub static CSI_DRIVERS: Kind = Kind {
     warn: |new, old| {
         let is_changed = old.is_none_or(|old| equal::changed(&INFO, "spec.tokenRequests", new, old));
         let is_exposed = !is_empty(new, "spec.tokenRequests") && !has(new, "spec.serviceAccountTokenInSecrets");
-        let why =
-            "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent \
+        let why = "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent \
                    possible logging of tokens in volume attributes";
         (is_changed && is_exposed).then(|| why.to_owned()).into_iter().collect()
     },

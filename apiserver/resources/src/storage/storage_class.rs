@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, field::Causes};
 use keelstone_registry::Column;
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{ResourceInfo, SubresourceInfo, field::Causes, validation};
 use keelstone_registry::Column;
 use serde_json::Value;
 

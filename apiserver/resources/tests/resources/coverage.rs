@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use keelstone_machinery::{field::Causes, testing};
 use keelstone_registry::{Resource, WriteContext};
 use keelstone_resources::all;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// A minimal valid object of the kind.
 fn minimal(resource: &dyn Resource) -> Value {

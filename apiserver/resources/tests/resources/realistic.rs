@@ -3,7 +3,7 @@
 use keelstone_machinery::field::Causes;
 use keelstone_registry::{Resource, WriteContext};
 use keelstone_resources::{Deployments, Pods};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 fn container() -> Value {
     json!({

@@ -7,10 +7,10 @@ use keelstone_machinery::meta;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use keelstone_registry::{DeleteOptions, ListParams, NoHook, PatchRequest, Resource, ResourceStore, WriteRequest};
 use keelstone_resources::{
-    binding, eviction, Deployments, EndpointSlices, Leases, Namespaces, Pods, ServiceAccounts, Services,
+    Deployments, EndpointSlices, Leases, Namespaces, Pods, ServiceAccounts, Services, binding, eviction,
 };
-use keelstone_storage::{testing::MemoryKv, EtcdStorage, StorageConfig, StoreAccess};
-use serde_json::{json, Value};
+use keelstone_storage::{EtcdStorage, StorageConfig, StoreAccess, testing::MemoryKv};
+use serde_json::{Value, json};
 
 const NAMESPACE: &str = "n";
 
@@ -28,11 +28,7 @@ impl Kind {
     }
 
     fn namespace(&self) -> &'static str {
-        if self.0.info().namespaced {
-            NAMESPACE
-        } else {
-            ""
-        }
+        if self.0.info().namespaced { NAMESPACE } else { "" }
     }
 
     fn request(subresource: &str) -> WriteRequest {

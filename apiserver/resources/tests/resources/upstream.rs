@@ -8,9 +8,9 @@ use std::{
 };
 
 use keelstone_machinery::{meta, schema};
-use keelstone_registry::{strategy, Resource, WriteContext};
+use keelstone_registry::{Resource, WriteContext, strategy};
 use keelstone_resources::all;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 const UPSTREAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upstream");
 /// The uid and creation time that the server gives every object; the Go program that wrote the answers uses the same.

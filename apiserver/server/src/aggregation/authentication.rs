@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use keelstone_env::{TlsFiles, TLS_FILES_INTERVAL};
+use keelstone_env::{TLS_FILES_INTERVAL, TlsFiles};
 use keelstone_machinery::status::ApiResult;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::{
     bootstrap::{ApiCaller, SYSTEM_MAPS},

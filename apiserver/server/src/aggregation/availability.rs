@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::future::join_all;
-use http::{header, Request};
+use http::{Request, header};
 use http_body_util::BodyExt;
-use keelstone_access::{user::MASTERS, User};
+use keelstone_access::{User, user::MASTERS};
 use keelstone_machinery::{meta, openapi::V2Part};
-use serde_json::{json, Value};
-use tokio::time::{timeout, Instant};
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout};
 
-use super::{forward::introduce, remote::Remote, GROUP, SERVICES};
+use super::{GROUP, SERVICES, forward::introduce, remote::Remote};
 use crate::{
     backend::Backend,
     body,

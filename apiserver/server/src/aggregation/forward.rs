@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use http::{header, HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header};
 use keelstone_access::User;
 use keelstone_machinery::percent;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{meta, status::ApiResult};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{GROUP, SERVICES};
 use crate::{bootstrap::ApiCaller, state::State, virtual_resources::VIRTUAL};

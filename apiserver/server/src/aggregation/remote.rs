@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use keelstone_env::{ClientTls, TlsConnector, TlsFiles};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::{backend::Backend, state::State, webhook::Target};

@@ -9,6 +9,6 @@ mod repair;
 mod service;
 
 pub use owner::Owner;
-pub use pool::{Pools, GROUP as ALLOCATIONS_GROUP};
+pub use pool::{GROUP as ALLOCATIONS_GROUP, Pools};
 pub use repair::repair;
 pub use service::ServiceAllocation;

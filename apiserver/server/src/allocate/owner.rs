@@ -1,5 +1,5 @@
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The Service that holds an allocation, and since when.
 #[derive(Clone, Debug, PartialEq, Eq)]

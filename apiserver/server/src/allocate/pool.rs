@@ -12,7 +12,7 @@ use keelstone_machinery::{
 use keelstone_registry::Registry;
 use keelstone_storage::{Freshness, ListOptions, Preconditions, Storage, StorageConfig, StoredObject, Update, Verdict};
 
-use super::{items::Items, records::Records, Owner};
+use super::{Owner, items::Items, records::Records};
 use crate::constants::ALLOCATION_TRIES_MAX;
 
 /// The group of allocations in the store; it is not served.

@@ -5,9 +5,9 @@ use std::{
 
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, ListParams, NoHook, Registry, ResourceStore, WriteRequest};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{pool::Claim, Owner};
+use super::{Owner, pool::Claim};
 use crate::constants::ALLOCATION_GRACE_S;
 
 const MANAGED_BY: &str = "ipaddress.kubernetes.io/managed-by";

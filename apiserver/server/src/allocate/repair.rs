@@ -4,7 +4,7 @@ use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_storage::Unreadable;
 use serde_json::Value;
 
-use super::{pool::Pool, service::held, Owner, Pools};
+use super::{Owner, Pools, pool::Pool, service::held};
 use crate::constants::ALLOCATION_GRACE_S;
 
 /// Makes allocations and Services agree again: takes the addresses and ports that a Service shows and that are free,

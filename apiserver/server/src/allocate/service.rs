@@ -12,11 +12,11 @@ use keelstone_machinery::{
 };
 use keelstone_resources::{gets_node_ports, has_health_port, keep_node_ports, settle_families};
 use keelstone_storage::{Freshness, Storage};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    pool::{Claim, Pool},
     Owner, Pools,
+    pool::{Claim, Pool},
 };
 
 const HEADLESS: &str = "None";
@@ -197,11 +197,7 @@ impl ServiceAllocation {
         let claim = if self.dry_run {
             let taken = pool.taken().await?;
             let free = taken.get(item).is_none_or(|held| held.as_ref().is_some_and(|h| h.is(service)));
-            if free {
-                Claim::Taken
-            } else {
-                Claim::HeldByOther
-            }
+            if free { Claim::Taken } else { Claim::HeldByOther }
         } else {
             pool.take(item, &owner).await?
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use keelstone_access::User;
 use keelstone_machinery::{codec, field::quoted, meta};
 use serde::{Deserialize, Serialize};
-use serde_json::{json, value::RawValue, Value};
+use serde_json::{Value, json, value::RawValue};
 
 use super::policy::{Level, Stage};
 use crate::constants::{AUDIT_USER_AGENT_BYTES_MAX, REQUEST_BYTES_MAX};

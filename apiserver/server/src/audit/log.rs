@@ -5,13 +5,13 @@ use std::{
     io::{self, Write},
     path::{Path, PathBuf},
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc,
+        atomic::{AtomicU64, Ordering},
     },
     time::{Duration, SystemTime},
 };
 
-use flate2::{write::GzEncoder, Compression};
+use flate2::{Compression, write::GzEncoder};
 use keelstone_env::{Disk, DiskFile, Env, OpenMode};
 use keelstone_machinery::meta;
 use tokio::sync::{mpsc, oneshot};

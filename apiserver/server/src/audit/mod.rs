@@ -12,13 +12,13 @@ mod webhook;
 use std::{
     io,
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
     },
 };
 
 use bytes::Bytes;
-use http::{header, HeaderMap, HeaderValue, Response};
+use http::{HeaderMap, HeaderValue, Response, header};
 use http_body_util::BodyExt;
 use keelstone_access::User;
 use keelstone_env::Env;
@@ -43,7 +43,7 @@ use self::{
 use crate::{
     body::{self, Body},
     constants::AUDIT_ANSWER_BYTES_MAX,
-    context::{text_of, Context},
+    context::{Context, text_of},
     unread,
     webhook::{Client, Target},
 };
@@ -327,11 +327,7 @@ impl Trail {
                 inner.event.response_object = object;
             }
             // Of these upstream writes this stage alone.
-            if inner.is_refused {
-                Stage::ResponseStarted
-            } else {
-                Stage::ResponseComplete
-            }
+            if inner.is_refused { Stage::ResponseStarted } else { Stage::ResponseComplete }
         };
         self.write(stage).await;
         answer

@@ -3,8 +3,8 @@
 use std::{
     path::PathBuf,
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc,
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -13,12 +13,12 @@ use bytes::Bytes;
 use keelstone_env::Env;
 use tokio::{
     sync::mpsc,
-    time::{sleep, sleep_until, timeout_at, Instant},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 
 use super::{
-    log::{Entry, Log},
     Mode, Policy,
+    log::{Entry, Log},
 };
 use crate::{
     constants::{AUDIT_TRIES_MAX, AUDIT_WEBHOOK_TIMEOUT},

@@ -6,8 +6,8 @@ use keelstone_resources::SYSTEM_PRIORITY_CLASSES;
 use serde_json::json;
 
 use super::{
-    objects::{create, ensure_created},
     ApiCaller,
+    objects::{create, ensure_created},
 };
 use crate::flow;
 

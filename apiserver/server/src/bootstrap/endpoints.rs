@@ -1,10 +1,10 @@
 //! The addresses behind the `kubernetes` Service: an Endpoints object and EndpointSlices.
 
 use keelstone_machinery::{meta, status::ApiResult};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{identity::MasterAddress, ApiCaller};
+use super::{ApiCaller, identity::MasterAddress};
 use crate::constants::ENDPOINTS_INTERVAL;
 
 const ENDPOINTS: &str = "/api/v1/namespaces/default/endpoints";

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use keelstone_access::{user::NODES_GROUP, Lister};
+use keelstone_access::{Lister, user::NODES_GROUP};
 use keelstone_machinery::{meta, status::ApiResult};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{node_services::POLICIES_ROLE, objects::is_left_alone, ApiCaller};
+use super::{ApiCaller, node_services::POLICIES_ROLE, objects::is_left_alone};
 use crate::constants::OLD_PROXIES_WAIT;
 
 const GROUP: &str = "rbac.authorization.k8s.io";

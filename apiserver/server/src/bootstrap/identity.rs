@@ -4,7 +4,7 @@ use keelstone_env::Env;
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_storage::{Encryption, WriteKeys};
 use keelstone_store_client::EtcdKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::ApiCaller;

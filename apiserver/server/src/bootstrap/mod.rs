@@ -12,7 +12,7 @@ mod storage;
 mod token_uses;
 
 use std::{
-    sync::{atomic::Ordering, Arc},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 

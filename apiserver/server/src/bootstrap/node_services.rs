@@ -3,7 +3,7 @@
 
 use keelstone_access::{authz::BootstrapObject, user::NODES_GROUP};
 use keelstone_machinery::status::ApiResult;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::ApiCaller;
 use crate::constants::DNS_ADDRESS_INDEX;

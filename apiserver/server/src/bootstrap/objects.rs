@@ -1,9 +1,9 @@
-use futures::{future::try_join_all, stream, StreamExt, TryStreamExt};
-use keelstone_access::authz::{bootstrap_objects, BootstrapObject};
+use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
+use keelstone_access::authz::{BootstrapObject, bootstrap_objects};
 use keelstone_machinery::{meta, status::ApiResult};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{defaults, node_services, storage, ApiCaller};
+use super::{ApiCaller, defaults, node_services, storage};
 use crate::{
     config::{ApiServerConfig, ServiceCidr},
     constants::BOOTSTRAP_WRITES_MAX,

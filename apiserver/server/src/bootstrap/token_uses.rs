@@ -1,10 +1,10 @@
 //! Writes into a Secret the day on which its token was used.
 
-use keelstone_access::authn::token_use::{is_recorded, Day, LAST_USED, TRACKING};
+use keelstone_access::authn::token_use::{Day, LAST_USED, TRACKING, is_recorded};
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::json;
 
-use super::{objects::create, ApiCaller, SYSTEM_MAPS};
+use super::{ApiCaller, SYSTEM_MAPS, objects::create};
 use crate::{constants::BOOTSTRAP_RETRY, state::State};
 
 /// Says since when uses are recorded, unless that is said already: nothing is known of a token's use before that day.

@@ -7,8 +7,8 @@ use std::{
 };
 
 use keelstone_custom::{
-    definition::{self, FINALIZER},
     Version,
+    definition::{self, FINALIZER},
 };
 use keelstone_machinery::{gvk::GroupResource, meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, ListParams, NoHook, ResourceStore, WriteRequest};

@@ -10,8 +10,8 @@ mod convert;
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
     },
 };
 
@@ -23,11 +23,11 @@ use keelstone_machinery::{
 use keelstone_registry::{CustomKind, Registry, Resource, ResourceStore};
 use keelstone_resources::CustomResource;
 use keelstone_storage::{Cacher, Freshness, ListOptions, StoredObject};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::{
     sync::Notify,
-    time::{timeout, Instant},
+    time::{Instant, timeout},
 };
 
 pub use controller::run;

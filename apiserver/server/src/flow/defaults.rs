@@ -3,7 +3,7 @@
 
 use futures::future::try_join_all;
 use keelstone_machinery::{meta, status::ApiResult};
-use keelstone_resources::{default_flow_objects, FlowObject};
+use keelstone_resources::{FlowObject, default_flow_objects};
 use serde_json::Value;
 
 use super::table::{LEVELS, SCHEMAS};

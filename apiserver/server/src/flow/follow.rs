@@ -5,15 +5,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use keelstone_access::User;
 use keelstone_machinery::{gvk::GroupResource, meta};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
-    sync::{watch, Notify},
+    sync::{Notify, watch},
     time::{sleep, timeout_at},
 };
 
 use super::{
-    defaults::{ensure, path, GROUP},
-    table::{Objects, LEVELS, SCHEMAS},
+    defaults::{GROUP, ensure, path},
+    table::{LEVELS, Objects, SCHEMAS},
 };
 use crate::{
     bootstrap::ApiCaller,

@@ -4,7 +4,7 @@ use http::HeaderValue;
 use keelstone_machinery::meta;
 use serde_json::Value;
 
-use super::queues::{Queuing, HAND_MAX};
+use super::queues::{HAND_MAX, Queuing};
 
 /// The one level without limits.
 pub const EXEMPT: &str = "exempt";

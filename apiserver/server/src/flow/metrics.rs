@@ -61,11 +61,7 @@ pub struct InFlight {
 
 impl InFlight {
     fn kind(&self, reads: bool) -> &AtomicU64 {
-        if reads {
-            &self.reading
-        } else {
-            &self.mutating
-        }
+        if reads { &self.reading } else { &self.mutating }
     }
 
     pub fn begin(&self, reads: bool) {

@@ -249,10 +249,10 @@ impl Drop for Seat {
 #[cfg(test)]
 mod tests {
     use keelstone_access::{
-        user::{ALL_AUTHENTICATED, MASTERS, NODES_GROUP},
         User,
+        user::{ALL_AUTHENTICATED, MASTERS, NODES_GROUP},
     };
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

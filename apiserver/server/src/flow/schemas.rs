@@ -12,7 +12,7 @@ use keelstone_machinery::meta;
 use serde_json::Value;
 
 use super::{
-    levels::{uid, Level},
+    levels::{Level, uid},
     metrics::Counter,
 };
 
@@ -201,19 +201,11 @@ impl Names {
     /// `*` counts for all names where it stands alone, and it always does.
     fn read(list: &Value) -> Self {
         let names: Vec<String> = items(list).filter_map(Value::as_str).map(Into::into).collect();
-        if names == ["*"] {
-            Self::All
-        } else {
-            Self::These(names)
-        }
+        if names == ["*"] { Self::All } else { Self::These(names) }
     }
 
     fn one(name: &str) -> Self {
-        if name == "*" {
-            Self::All
-        } else {
-            Self::These(vec![name.to_owned()])
-        }
+        if name == "*" { Self::All } else { Self::These(vec![name.to_owned()]) }
     }
 
     fn any(&self, is_meant: impl Fn(&str) -> bool) -> bool {

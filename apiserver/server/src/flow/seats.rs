@@ -221,7 +221,7 @@ mod tests {
 
     use super::*;
     use crate::flow::{
-        queues::{deal, Queuing},
+        queues::{Queuing, deal},
         table::Table,
     };
 

@@ -7,11 +7,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use keelstone_access::Attributes;
 use keelstone_machinery::meta;
-use keelstone_resources::{default_flow_objects, FlowObject};
+use keelstone_resources::{FlowObject, default_flow_objects};
 use serde_json::Value;
 
 use super::{
-    levels::{Level, LevelId, Terms, EXEMPT},
+    levels::{EXEMPT, Level, LevelId, Terms},
     schemas::Schema,
 };
 

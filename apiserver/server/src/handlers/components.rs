@@ -6,7 +6,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
 };
 use keelstone_resources::{COMPONENT_STATUS, COMPONENT_STATUSES};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{body::Body, context::Context, health, negotiate::Form, respond, state::State, table};
 

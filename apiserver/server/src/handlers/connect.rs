@@ -1,17 +1,17 @@
 //! `exec`, `attach` and `portforward` of pods: the client is joined with the agent of the pod's node, which speaks all
 //! protocols of all clients.
 
-use http::{header, HeaderMap, HeaderName, Request, Response, Uri};
+use http::{HeaderMap, HeaderName, Request, Response, Uri, header};
 use keelstone_machinery::{
     percent,
     status::{ApiResult, ApiStatus},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
+    Call,
     container::{container_of, node_of},
     hook::Hook,
-    Call,
 };
 use crate::{
     body::{self, Body},

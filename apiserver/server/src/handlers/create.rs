@@ -2,7 +2,7 @@ use http::Response;
 use keelstone_machinery::status::ApiResult;
 use keelstone_registry::Written;
 
-use super::{hook::Hook, Call};
+use super::{Call, hook::Hook};
 use crate::body::Body;
 
 impl Call<'_> {

@@ -8,7 +8,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use super::{owners, Call};
+use super::{Call, owners};
 use crate::{body::Body, context::Context, options};
 
 /// How much of a body an error message quotes.
@@ -97,9 +97,5 @@ fn summary(body: &[u8]) -> String {
     } else {
         shown.iter().map(|byte| format!("{byte:02x}")).collect()
     };
-    if shown.len() < body.len() {
-        text + " ..."
-    } else {
-        text
-    }
+    if shown.len() < body.len() { text + " ..." } else { text }
 }

@@ -1,4 +1,4 @@
-use http::{header, Response, StatusCode};
+use http::{Response, StatusCode, header};
 use keelstone_machinery::{
     codec,
     field::{Causes, Path},
@@ -11,7 +11,7 @@ use keelstone_registry::DeleteOptions;
 use keelstone_storage::UNSAFE_DELETE_OPTION;
 use serde_json::json;
 
-use super::{hook::Hook, read::list_params, Call};
+use super::{Call, hook::Hook, read::list_params};
 use crate::{body::Body, context::Context, options, respond};
 
 /// Kinds whose deletion answers with the object that is gone, by their group; others answer with a Status.

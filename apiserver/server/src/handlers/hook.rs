@@ -1,24 +1,23 @@
 use std::{
     borrow::Cow,
     sync::{
-        self,
+        self, PoisonError,
         atomic::{AtomicBool, Ordering},
-        PoisonError,
     },
 };
 
 use async_trait::async_trait;
 use keelstone_access::{
-    admission::{Notes, Operation as AccessOperation, Request},
     Attributes,
+    admission::{Notes, Operation as AccessOperation, Request},
 };
 use keelstone_machinery::{gvk::GroupVersionKind, meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_storage::Phase;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use super::{owners, quota::Charged, versions::StoreVersions, Call};
+use super::{Call, owners, quota::Charged, versions::StoreVersions};
 use crate::{
     allocate::ServiceAllocation,
     webhook::{AdmissionInput, Rounds},

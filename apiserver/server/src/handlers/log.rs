@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::GroupKind,
@@ -8,8 +8,8 @@ use keelstone_machinery::{
 };
 
 use super::{
-    container::{container_of, node_of},
     Call,
+    container::{container_of, node_of},
 };
 use crate::{
     body::{self, Body},

@@ -1,7 +1,7 @@
 use std::sync::{MutexGuard, PoisonError};
 
 use http::Response;
-use keelstone_access::admission::{Notes, AUDIT_VIOLATIONS};
+use keelstone_access::admission::{AUDIT_VIOLATIONS, Notes};
 use keelstone_machinery::status::ApiResult;
 
 use super::Call;

@@ -1,6 +1,6 @@
 use std::sync::{Mutex, PoisonError};
 
-use http::{header, Response};
+use http::{Response, header};
 use keelstone_machinery::{
     apply, codec,
     field::{Causes, Path},
@@ -13,7 +13,7 @@ use keelstone_machinery::{
 use keelstone_registry::{PatchRequest, WriteHook};
 use serde_json::Value;
 
-use super::{hook::Hook, Call};
+use super::{Call, hook::Hook};
 use crate::{body::Body, options};
 
 /// The four kinds of patches.
@@ -121,11 +121,7 @@ impl Patch {
         self.try_on(current).or_else(|error| {
             // The cause may be a time that an older version stored, and not the patch.
             let mut repaired = current.clone();
-            if self.schema.mend(&mut repaired) {
-                self.try_on(&repaired)
-            } else {
-                Err(error)
-            }
+            if self.schema.mend(&mut repaired) { self.try_on(&repaired) } else { Err(error) }
         })
     }
 

@@ -1,11 +1,11 @@
 //! The changes that a plan of perturbation makes to the answers of reads, and its notes on the data sent to clients.
 
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use keelstone_registry::ListParams;
 use keelstone_storage::{ListPage, StoredObject, WatchEvent, WatchEvents};
 
-use super::{read::list_params, Call};
+use super::{Call, read::list_params};
 use crate::perturb::{Perturbed, View};
 
 impl Call<'_> {

@@ -14,9 +14,9 @@ use keelstone_machinery::{
 use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_resources::{binding, budget, eviction};
 use keelstone_storage::{ListOptions, Outcome, Preconditions, StoredObject, Update, Verdict};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{decode, hook::Hook, Call};
+use super::{Call, decode, hook::Hook};
 use crate::{body::Body, respond};
 
 /// A change of a pod that is decided on its current state.
@@ -91,8 +91,7 @@ impl Call<'_> {
             _ if !budget::counts(&pod) => return Ok(budget::may_begin(&pod).then_some(pod)),
             [one] => meta::name(one).to_owned(),
             _ => {
-                let message =
-                    "This pod has more than one PodDisruptionBudget, which the eviction subresource does not \
+                let message = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not \
                                support.";
                 return Err(ApiStatus::internal(message));
             }

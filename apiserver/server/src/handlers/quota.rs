@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use keelstone_access::{
     admission::{Operation, Request},
-    quota::{amounts, can_grow, charge_to, counts, growth_in, Amounts},
+    quota::{Amounts, amounts, can_grow, charge_to, counts, growth_in},
 };
 use keelstone_machinery::{
     apply, meta,

@@ -4,9 +4,9 @@ use http::{Response, StatusCode};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use keelstone_registry::ListParams;
 use keelstone_storage::{ListPage, TypeFields};
-use serde_json::{json, Map};
+use serde_json::{Map, json};
 
-use super::{perturbed::at_revision, Call};
+use super::{Call, perturbed::at_revision};
 use crate::{
     body::Body,
     context::Context,
@@ -56,11 +56,7 @@ impl Call<'_> {
 
     /// Namespaces are not inside themselves.
     pub(super) fn list_namespace(&self) -> &str {
-        if self.store.info().namespaced {
-            self.namespace()
-        } else {
-            ""
-        }
+        if self.store.info().namespaced { self.namespace() } else { "" }
     }
 
     /// A list in the form that the client wants.

@@ -1,8 +1,8 @@
 use http::{Response, StatusCode};
 use keelstone_access::{authz::Rights, reviews};
 use keelstone_machinery::{
-    status::{ApiResult, ApiStatus},
     ResourceInfo,
+    status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
 

@@ -4,7 +4,7 @@ use keelstone_registry::{PatchRequest, WriteHook};
 use keelstone_resources::SCALE;
 use serde_json::Value;
 
-use super::{decode, hook::Hook, patch::Patch, Call};
+use super::{Call, decode, hook::Hook, patch::Patch};
 use crate::body::Body;
 
 impl Call<'_> {

@@ -2,16 +2,16 @@ use http::{Response, StatusCode};
 use keelstone_access::authn::{TokenIssuer, TokenRequestInput};
 use keelstone_machinery::{
     field::{Causes, Path},
-    gvk::{parse_api_version, GroupKind, GroupResource, GroupVersionKind},
+    gvk::{GroupKind, GroupResource, GroupVersionKind, parse_api_version},
     meta, raw,
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{Operation, WriteHook};
 use keelstone_storage::StoredObject;
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{decode, hook::Hook, Call};
+use super::{Call, decode, hook::Hook};
 use crate::{body::Body, options, respond};
 
 impl Call<'_> {

@@ -7,7 +7,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::DeleteOptions;
-use keelstone_storage::{Unreadable, UNSAFE_DELETE_OPTION};
+use keelstone_storage::{UNSAFE_DELETE_OPTION, Unreadable};
 use serde_json::Value;
 
 use super::Call;

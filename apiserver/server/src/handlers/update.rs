@@ -1,7 +1,7 @@
 use http::Response;
 use keelstone_machinery::status::ApiResult;
 
-use super::{hook::Hook, Call};
+use super::{Call, hook::Hook};
 use crate::body::Body;
 
 impl Call<'_> {

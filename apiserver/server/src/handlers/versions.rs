@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use async_trait::async_trait;
 use keelstone_access::admission::{
-    versions::{Version, Versions},
     Request,
+    versions::{Version, Versions},
 };
 use keelstone_machinery::{
     schema::{FieldValidation, Schema},

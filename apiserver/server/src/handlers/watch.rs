@@ -4,16 +4,15 @@ use bytes::{BufMut, Bytes};
 use futures::StreamExt;
 use http::Response;
 use keelstone_machinery::{
-    codec,
+    ResourceInfo, codec,
     selector::FieldSelector,
     status::{ApiResult, ApiStatus},
-    ResourceInfo,
 };
 use keelstone_registry::{ListParams, SharedResource};
-use keelstone_storage::{constants::PROGRESS_WATCH_TIMEOUT, ListOptions, StoredObject, TypeFields, WatchEvent};
-use serde_json::{json, Value};
+use keelstone_storage::{ListOptions, StoredObject, TypeFields, WatchEvent, constants::PROGRESS_WATCH_TIMEOUT};
+use serde_json::{Value, json};
 
-use super::{read::list_params, Call};
+use super::{Call, read::list_params};
 use crate::{
     body::{self, Body},
     constants::{WATCH_JOINED_BYTES_MAX, WATCH_TIMEOUT_MAX, WATCH_TIMEOUT_MIN},

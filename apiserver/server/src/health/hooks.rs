@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use tokio::task::{AbortHandle, JoinHandle};
 
-use super::{Outcome, BOOTSTRAP, CACHES};
+use super::{BOOTSTRAP, CACHES, Outcome};
 
 /// A task that runs for as long as the server.
 #[derive(Clone, Copy)]

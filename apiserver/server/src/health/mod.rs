@@ -13,7 +13,7 @@ pub use hooks::{Task, Tasks};
 pub use results::Results;
 
 use http::{Response, StatusCode};
-use keelstone_access::{user::ALL_UNAUTHENTICATED, User};
+use keelstone_access::{User, user::ALL_UNAUTHENTICATED};
 use tokio::time::timeout;
 
 use crate::{body::Body, constants::READY_CHECK_TIMEOUT, query::Query, respond, state::State};
@@ -135,11 +135,7 @@ fn caches(state: &State) -> Result<(), String> {
 }
 
 fn bootstrap(state: &State) -> Result<(), String> {
-    if state.is_bootstrapped() {
-        Ok(())
-    } else {
-        Err("not finished".into())
-    }
+    if state.is_bootstrapped() { Ok(()) } else { Err("not finished".into()) }
 }
 
 fn render(endpoint: &str, outcomes: &[Outcome], excluded: &[&str], verbose: bool) -> Response<Body> {

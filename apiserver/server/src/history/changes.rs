@@ -9,12 +9,13 @@ use keelstone_machinery::{
     gvk::GroupResource,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_storage::{constants::ROOT, Encryption};
+use keelstone_storage::{Encryption, constants::ROOT};
 use serde_json::Value;
 
 use super::{
+    Archive,
     reach::{self, When},
-    rights, Archive,
+    rights,
 };
 use crate::{allocate::ALLOCATIONS_GROUP, constants::HISTORY_PAGE_CHANGES_MAX, context::Context, state::State};
 

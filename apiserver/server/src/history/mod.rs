@@ -19,7 +19,7 @@ use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde::Serialize;
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
-    time::{sleep_until, timeout, Instant},
+    time::{Instant, sleep_until, timeout},
 };
 
 use self::view::View;

@@ -6,7 +6,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
 };
 
-use super::{rights, Archive};
+use super::{Archive, rights};
 use crate::{context::Context, state::State};
 
 /// A moment as a parameter names it.

@@ -3,7 +3,7 @@
 //! Rights that hold only in one namespace were granted for today's namespace. They do not reach back before its creation,
 //! because another team may have had that name.
 
-use keelstone_access::{authz::BootstrapObject, Attributes, User};
+use keelstone_access::{Attributes, User, authz::BootstrapObject};
 use keelstone_etcd_api::pb;
 use keelstone_machinery::{
     gvk::GroupResource,

@@ -1,6 +1,6 @@
 //! The labels that a request is counted under, with kube-apiserver's values.
 
-use http::{header, HeaderMap};
+use http::{HeaderMap, header};
 use keelstone_machinery::ResourceInfo;
 
 use crate::{context::text_of, options, query::Query, request_info::RequestInfo};

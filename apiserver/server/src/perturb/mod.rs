@@ -20,8 +20,8 @@ use std::{
 
 use keelstone_env::Env;
 use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
-use rand::{rngs::SmallRng, Rng, SeedableRng};
-use tokio::time::{sleep, Instant};
+use rand::{Rng, SeedableRng, rngs::SmallRng};
+use tokio::time::{Instant, sleep};
 
 pub use self::{
     knowledge::{Knowledge, View},
@@ -30,7 +30,7 @@ pub use self::{
     trouble::Trouble,
 };
 use crate::{
-    constants::{ACTORS_MAX, STALENESS_SAMPLES_MAX, STALENESS_SAMPLE_INTERVAL},
+    constants::{ACTORS_MAX, STALENESS_SAMPLE_INTERVAL, STALENESS_SAMPLES_MAX},
     context::Context,
 };
 

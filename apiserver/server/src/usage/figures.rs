@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use keelstone_machinery::{meta, ResourceInfo};
+use keelstone_machinery::{ResourceInfo, meta};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const fn metrics(kind: &'static str, plural: &'static str, namespaced: bool) -> ResourceInfo {
     ResourceInfo {

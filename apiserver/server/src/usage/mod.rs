@@ -7,8 +7,8 @@ mod schema;
 
 use std::collections::BTreeSet;
 
-use figures::{of_node, of_pod};
 pub use figures::{NODE_METRICS, POD_METRICS};
+use figures::{of_node, of_pod};
 use http::{Response, StatusCode};
 use keelstone_machinery::{
     gvk::GroupResource,
@@ -19,7 +19,7 @@ use keelstone_registry::ListParams;
 use keelstone_storage::StoredObject;
 pub use nodes::Figures;
 pub use schema::definition;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{body::Body, context::Context, respond, state::State};
 

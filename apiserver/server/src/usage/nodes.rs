@@ -5,9 +5,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use http::StatusCode;
-use tokio::time::{timeout, Instant};
+use tokio::time::{Instant, timeout};
 
 use super::figures::NodeFigures;
 use crate::{

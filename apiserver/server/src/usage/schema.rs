@@ -1,7 +1,7 @@
 //! NodeMetrics and PodMetrics in the OpenAPI documents.
 
 use keelstone_machinery::ResourceInfo;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{NODE_METRICS, POD_METRICS};
 

@@ -5,9 +5,8 @@ use std::{borrow::Cow, time::Duration};
 use futures::future::join_all;
 use keelstone_access::{
     admission::{
-        matching,
+        Notes, Request, matching,
         versions::{Version, Versions},
-        Notes, Request,
     },
     authz::{Authorizer, Rights},
 };
@@ -16,13 +15,13 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus, Cause},
 };
 use keelstone_storage::Phase;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
+    Rounds, Webhooks,
     configurations::Hook,
     metrics::{Call, Outcome},
     review::{self, Answer},
-    Rounds, Webhooks,
 };
 
 const MUTATION: &str = "mutation.webhook.admission.k8s.io/";
@@ -192,8 +191,7 @@ impl Webhooks {
             let text = format!("admission webhook {:?} does not support dry run", hook.name);
             return Err(CallError::Refused(ApiStatus::bad_request(text)));
         }
-        let unknown =
-            "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, \
+        let unknown = "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, \
                        v1beta1)";
         let version = hook.review_version.ok_or_else(|| CallError::Failed(unknown.into()))?;
         let target =

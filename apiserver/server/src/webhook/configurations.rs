@@ -7,14 +7,13 @@ use std::{
 };
 
 use keelstone_access::{
+    Lister,
     admission::{
-        matching,
+        Request, matching,
         policy::PolicyAuthorizer,
         versions::{Version, Versions},
-        Request,
     },
     authz::Authorize,
-    Lister,
 };
 use keelstone_cel::Conditions;
 use keelstone_machinery::{
@@ -171,7 +170,7 @@ impl Configurations {
 
 #[cfg(test)]
 mod tests {
-    use keelstone_access::{authz::Rbac, FixedLister};
+    use keelstone_access::{FixedLister, authz::Rbac};
     use serde_json::json;
 
     use super::*;

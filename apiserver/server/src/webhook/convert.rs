@@ -6,9 +6,9 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
     validation,
 };
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::{target::Target, Webhooks};
+use super::{Webhooks, target::Target};
 use crate::constants::CONVERSION_TIMEOUT;
 
 const GROUP: &str = "apiextensions.k8s.io";

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_env::Env;
 use keelstone_machinery::kubeconfig::Config;
 
@@ -61,7 +61,7 @@ fn target(env: &Env, file: &Path, text: &str) -> Result<Target, String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -1,9 +1,9 @@
 //! The AdmissionReview that is sent to a webhook, and the one that it answers with; pure.
 
 use base64::Engine as _;
-use keelstone_access::admission::{versions::Version, Request};
+use keelstone_access::admission::{Request, versions::Version};
 use keelstone_machinery::{gvk::parse_api_version, meta, status::ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const GROUP: &str = "admission.k8s.io";
 const KIND: &str = "AdmissionReview";
@@ -145,9 +145,9 @@ mod tests {
         }
         let mut other = answer(&[]);
         other["apiVersion"] = json!("v1");
-        assert!(read("v1", "u", false, &other)
-            .unwrap_err()
-            .contains("expected webhook response of admission.k8s.io/v1"));
+        assert!(
+            read("v1", "u", false, &other).unwrap_err().contains("expected webhook response of admission.k8s.io/v1")
+        );
     }
 
     #[test]

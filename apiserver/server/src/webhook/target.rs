@@ -9,7 +9,7 @@ use keelstone_env::Env;
 use serde_json::Value;
 
 use super::authorities;
-use crate::service_endpoints::{self, port_of, Whose};
+use crate::service_endpoints::{self, Whose, port_of};
 
 const HTTP_PORT: u16 = 80;
 const HTTPS_PORT: u16 = 443;

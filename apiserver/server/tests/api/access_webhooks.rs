@@ -7,20 +7,20 @@ use http::Request;
 use http_body_util::{BodyExt, Full};
 use keelstone_access::User;
 use keelstone_apiserver::{
+    RunningApiServer, TokenWebhookConfig,
     audit::{AuditWebhookConfig, Batches, Mode, Policy},
     constants::CONFIGURATION_POLL_INTERVAL,
-    RunningApiServer, TokenWebhookConfig,
 };
 use keelstone_env::Env;
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use tower::ServiceExt;
 
 use crate::support::{
     admin,
     hook::Hook,
-    net::{exchange, head, MemoryNet},
+    net::{MemoryNet, exchange, head},
     start_on, user,
 };
 

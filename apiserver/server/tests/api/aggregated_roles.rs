@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use keelstone_access::{authz::Rbac, FixedLister};
+use keelstone_access::{FixedLister, authz::Rbac};
 use proptest::{
     strategy::{Strategy, ValueTree},
     test_runner::TestRunner,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 const ROLES: usize = 4;

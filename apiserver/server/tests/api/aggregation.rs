@@ -7,7 +7,7 @@ use std::{
 
 use crate::support::{
     admin,
-    net::{read_head, MemoryNet},
+    net::{MemoryNet, read_head},
     pki::Pki,
     start_on,
 };
@@ -18,7 +18,7 @@ use http_body_util::{BodyExt, Full};
 use keelstone_apiserver::RunningApiServer;
 use keelstone_env::{BoxedIo, Env};
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tower::ServiceExt;
 

@@ -10,9 +10,9 @@ use http::Request;
 use keelstone_access::User;
 use keelstone_apiserver::audit::{AuditConfig, Files, Format, Mode, Policy};
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 
 const POLICY: &str = "
 apiVersion: audit.k8s.io/v1

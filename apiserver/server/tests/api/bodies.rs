@@ -1,6 +1,6 @@
 //! No way leads past the check of a body against the kind of its URL, for any resource that there is.
 
-use crate::support::{admin, TestServer};
+use crate::support::{TestServer, admin};
 use bytes::Bytes;
 use http::Request;
 use keelstone_resources::all;

@@ -12,7 +12,7 @@ use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_storage::testing::MemoryKv;
 use keelstone_store_client::EtcdKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 

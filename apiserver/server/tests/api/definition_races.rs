@@ -8,16 +8,16 @@ use keelstone_env::Env;
 use keelstone_storage::testing::MemoryKv;
 use proptest::{
     collection::vec,
-    prelude::{prop_oneof, Just},
+    prelude::{Just, prop_oneof},
     strategy::{Strategy, ValueTree},
     test_runner::TestRunner,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
     custom::DEFINITIONS,
-    support::{admin, slow::SlowKv, start_on, TestServer},
+    support::{TestServer, admin, slow::SlowKv, start_on},
 };
 
 const KEYS: &str = "/registry/apiextensions.k8s.io/";

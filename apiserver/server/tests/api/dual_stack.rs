@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use http::Request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, start_on, TestServer};
+use crate::support::{TestServer, admin, start_on};
 
 const SERVICES: &str = "/api/v1/namespaces/default/services";
 /// The second has room for two Services.
@@ -74,9 +74,9 @@ async fn policy_families_and_addresses_follow_each_other() {
 async fn a_cluster_gains_its_second_family_and_its_services_stay_as_they_are() {
     let (server, prefer) = (TestServer::start().await, json!({"ipFamilyPolicy": "PreferDualStack"}));
     assert_eq!(write(&server, "POST", "a", prefer.clone()).await, "IPv4 10.");
-    assert!(write(&server, "POST", "b", json!({"ipFamilies": ["IPv6"]}))
-        .await
-        .ends_with("not configured on this cluster"));
+    assert!(
+        write(&server, "POST", "b", json!({"ipFamilies": ["IPv6"]})).await.ends_with("not configured on this cluster")
+    );
 
     let server = restart(server, RANGES).await;
     let range = call(&server, "GET", "/apis/networking.k8s.io/v1/servicecidrs/kubernetes", Value::Null).await;

@@ -10,7 +10,7 @@ use keelstone_access::User;
 use keelstone_apiserver::RunningApiServer;
 use keelstone_env::Env;
 use keelstone_storage::testing::MemoryKv;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 use tower::ServiceExt;
 
 const WRITE_TIME: Duration = Duration::from_millis(100);

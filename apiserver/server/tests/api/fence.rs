@@ -4,10 +4,10 @@ use bytes::Bytes;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use keelstone_access::User;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const PODS: &str = "/api/v1/namespaces/default/pods";

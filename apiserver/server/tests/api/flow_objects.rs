@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request};
 use keelstone_access::User;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 
 const FLOW: &str = "/apis/flowcontrol.apiserver.k8s.io/v1";
 const PODS: &str = "/api/v1/namespaces/default/pods";

@@ -1,15 +1,15 @@
 //! Services with a `generateName`, whose addresses and ports are allocated under the generated name.
 
 use std::sync::{
-    atomic::{AtomicUsize, Ordering::Relaxed},
     Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
 use keelstone_env::{Env, Random};
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, start_on, TestServer};
+use crate::support::{TestServer, admin, start_on};
 
 const SERVICES: &str = "/api/v1/namespaces/default/services";
 

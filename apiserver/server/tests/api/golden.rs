@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 use bytes::Bytes;
 use http::{HeaderValue, Request};
 use serde_json::Value;
@@ -142,11 +142,7 @@ fn check(answer: &Answer, line: &str, saved: &mut BTreeMap<String, String>) -> R
         (Some("~"), Some(part)) => {
             let part: String = serde_json::from_str(part).map_err(|e| e.to_string())?;
             let matches = found.and_then(Value::as_str).is_some_and(|f| f.contains(&part));
-            if matches {
-                Ok(())
-            } else {
-                Err(format!("found {found:?}"))
-            }
+            if matches { Ok(()) } else { Err(format!("found {found:?}")) }
         }
         _ => Err(format!("found {found:?}")),
     }

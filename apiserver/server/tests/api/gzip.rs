@@ -4,13 +4,13 @@ use std::io::Read;
 
 use bytes::Bytes;
 use flate2::read::GzDecoder;
-use http::{header, Request};
+use http::{Request, header};
 use http_body_util::Empty;
 use keelstone_env::HttpClient;
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Deserializer, Value};
+use serde_json::{Deserializer, Value, json};
 
-use crate::support::{net::MemoryNet, start_on, TestServer};
+use crate::support::{TestServer, net::MemoryNet, start_on};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 

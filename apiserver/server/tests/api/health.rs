@@ -1,10 +1,10 @@
 //! What a server tells of itself: health checks, metrics, status and flags.
 
-use crate::support::{admin, TestServer};
+use crate::support::{TestServer, admin};
 use bytes::Bytes;
 use http::Request;
 use keelstone_access::User;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The code, the content type and the body.
 async fn get(server: &TestServer, path: &str, accept: &str) -> (u16, String, String) {

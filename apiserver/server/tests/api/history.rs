@@ -2,8 +2,8 @@
 
 use std::{
     sync::{
-        atomic::{AtomicUsize, Ordering::Relaxed},
         Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -15,10 +15,10 @@ use keelstone_apiserver::{Archive, KeyFilter, PastState, StoredChanges};
 use keelstone_etcd_api::mvccpb::KeyValue;
 use keelstone_history::Moment;
 use keelstone_machinery::status::ApiResult;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const SLOW_REVISION: i64 = 99;

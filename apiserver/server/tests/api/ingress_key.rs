@@ -7,11 +7,11 @@ use bytes::Bytes;
 use http::Request;
 use keelstone_access::User;
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     old_grant::{ask, put, start},
-    support::{user, TestServer},
+    support::{TestServer, user},
 };
 
 const ALL: &str = "/api/v1/secrets";

@@ -3,17 +3,17 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_access::authn::{Audience, Claims, TokenKeys};
-use keelstone_apiserver::{constants::ISSUER_REDIRECTS_MAX, HttpsProxy};
+use keelstone_apiserver::{HttpsProxy, constants::ISSUER_REDIRECTS_MAX};
 use keelstone_env::{BoxedIo, Env, ServerTls};
 use keelstone_storage::testing::MemoryKv;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
 use crate::support::{
-    admin,
-    net::{read_head, MemoryNet},
+    TOKEN_KEY, TestServer, admin,
+    net::{MemoryNet, read_head},
     pki::Pki,
-    start_on, TestServer, TOKEN_KEY,
+    start_on,
 };
 
 /// The name in the certificates of tests. The network in memory leads all names to one machine.

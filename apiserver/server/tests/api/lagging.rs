@@ -6,9 +6,9 @@ use http::Request;
 use keelstone_env::Env;
 use keelstone_parity::{alike, generate, program::Program, server::Session, webhook::Webhook};
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, net::MemoryNet, slow::SlowKv, start_on, user, TestServer};
+use crate::support::{TestServer, admin, net::MemoryNet, slow::SlowKv, start_on, user};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
 

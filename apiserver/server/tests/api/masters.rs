@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{admin, slow::SlowKv, start_on, TestServer, TOKEN_KEY};
+use crate::support::{TOKEN_KEY, TestServer, admin, slow::SlowKv, start_on};
 use bytes::Bytes;
 use http::Request;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, ServiceCidr};
 use keelstone_env::Env;
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 async fn masters(cidr: &str) -> Vec<TestServer> {
     let kv = MemoryKv::new();

@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::support::{pki::Pki, TOKEN_KEY};
-use base64::{engine::general_purpose::STANDARD, Engine};
+use crate::support::{TOKEN_KEY, pki::Pki};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};

@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Request;
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
     old_grant::{put, start},
-    support::{admin, user, TestServer},
+    support::{TestServer, admin, user},
 };
 
 const PODS: &str = "/api/v1/namespaces/default/pods";

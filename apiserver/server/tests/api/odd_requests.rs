@@ -1,9 +1,9 @@
 //! The traces left behind by requests that no client should send.
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 use bytes::Bytes;
 use http::Request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const REQUESTS: usize = 10_000;
 /// More than the server and this test make of served names, far less than one row for each request.

@@ -3,14 +3,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::support::{admin, user, TestServer, TOKEN_KEY};
+use crate::support::{TOKEN_KEY, TestServer, admin, user};
 use bytes::Bytes;
 use http::Request;
 use keelstone_apiserver::{ApiServer, ApiServerConfig};
 use keelstone_env::Env;
 use keelstone_machinery::gvk::GroupResource;
-use keelstone_storage::{testing::MemoryKv, EtcdStorage, Storage, StorageConfig, StoreAccess};
-use serde_json::{json, Value};
+use keelstone_storage::{EtcdStorage, Storage, StorageConfig, StoreAccess, testing::MemoryKv};
+use serde_json::{Value, json};
 
 const BINDING: &str = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/system:node";
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/apiserver-m2";

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 use bytes::Bytes;
 use futures::StreamExt;
 use http::Request;
 use http_body_util::{BodyExt, BodyStream, Full};
 use keelstone_access::User;
 use keelstone_apiserver::perturb::{Plan, WriteRecord};
-use serde_json::{json, Value};
-use tokio::time::{sleep, timeout, Instant};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
 use tower::ServiceExt;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";

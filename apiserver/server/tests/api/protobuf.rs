@@ -1,10 +1,10 @@
 //! Whatever is answered in protobuf says the same as in JSON.
 
-use crate::support::{admin, TestServer};
+use crate::support::{TestServer, admin};
 use bytes::Bytes;
 use http::Request;
-use keelstone_machinery::codec::{decode, PROTOBUF};
-use serde_json::{json, Value};
+use keelstone_machinery::codec::{PROTOBUF, decode};
+use serde_json::{Value, json};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 

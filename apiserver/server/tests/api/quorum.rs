@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::{admin, user, TestServer};
+use crate::support::{TestServer, admin, user};
 use bytes::Bytes;
 use http::Request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 /// Every answer is there within this time.

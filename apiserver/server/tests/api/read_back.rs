@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use http::Request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, nested, TestServer};
+use crate::support::{TestServer, admin, nested};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const THINGS: &str = "/apis/example.org/v1/things";

@@ -20,7 +20,7 @@ use keelstone_parity::{
     webhook::Webhook,
 };
 
-use crate::support::{admin, TestServer};
+use crate::support::{TestServer, admin};
 
 #[async_trait]
 impl Server for TestServer {

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use http::Request;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, TestServer};
+use crate::support::{TestServer, admin};
 
 const CORE: &str = "/api/v1/namespaces/default";
 

@@ -4,22 +4,22 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::support::{
-    net::{answer, exchange, head, read_head, MemoryNet},
+    net::{MemoryNet, answer, exchange, head, read_head},
     start_on,
 };
 use keelstone_apiserver::{
+    RunningApiServer,
     constants::{
         ADDRESS_CONNECTIONS_MAX, ANSWER_PIECE_BYTES, BODY_PACE, BODY_PACE_BYTES_MIN, BODY_TIMEOUT,
-        FIRST_REQUEST_TIMEOUT, NEWCOMERS_MAX, NEWCOMER_TIME_MIN, REQUEST_BYTES_MAX, REQUEST_TIMEOUT,
+        FIRST_REQUEST_TIMEOUT, NEWCOMER_TIME_MIN, NEWCOMERS_MAX, REQUEST_BYTES_MAX, REQUEST_TIMEOUT,
         USER_BODY_BYTES_MAX,
     },
-    RunningApiServer,
 };
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncWriteExt, DuplexStream},
-    time::{sleep, Instant},
+    time::{Instant, sleep},
 };
 
 const USERS: usize = 200;

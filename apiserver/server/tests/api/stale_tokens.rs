@@ -6,14 +6,14 @@ use keelstone_access::{
 };
 use keelstone_apiserver::audit::{AuditConfig, Policy};
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     audit,
     support::{
-        admin,
-        net::{exchange, head, MemoryNet},
-        start_on, TestServer, TOKEN_KEY,
+        TOKEN_KEY, TestServer, admin,
+        net::{MemoryNet, exchange, head},
+        start_on,
     },
 };
 

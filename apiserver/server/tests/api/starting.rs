@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use keelstone_apiserver::{ApiServer, ApiServerConfig};
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{admin, slow::SlowKv, user, TestServer, TOKEN_KEY};
+use crate::support::{TOKEN_KEY, TestServer, admin, slow::SlowKv, user};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
@@ -115,7 +115,7 @@ async fn administrators_get_the_status_of_a_server_that_starts_without_a_quorum(
 
 #[tokio::test(start_paused = true)]
 async fn only_a_client_that_asks_is_told_the_uptime_and_the_revision() {
-    use keelstone_machinery::history_header::{History, HISTORY_HEADER};
+    use keelstone_machinery::history_header::{HISTORY_HEADER, History};
     let server = TestServer::start().await;
     tokio::time::sleep(Duration::from_secs(60)).await;
     let (server, slow) = restart(server, "/none").await;

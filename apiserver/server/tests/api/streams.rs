@@ -7,14 +7,14 @@ use std::{
 };
 
 use crate::support::{
-    net::{answer, head, read_head, MemoryNet},
+    net::{MemoryNet, answer, head, read_head},
     pki::Pki,
     start_on,
 };
 use keelstone_apiserver::{KubeletTrust, RunningApiServer};
 use keelstone_env::{Env, Io, ServerTls};
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
     time::timeout,

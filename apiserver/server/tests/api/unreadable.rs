@@ -7,12 +7,12 @@ use http::Request;
 use keelstone_apiserver::{ApiServer, ApiServerConfig};
 use keelstone_env::Env;
 use keelstone_etcd_api::pb;
-use keelstone_storage::{testing::MemoryKv, Encryption};
+use keelstone_storage::{Encryption, testing::MemoryKv};
 use keelstone_store_client::EtcdKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::support::{admin, nested, user, TestServer, TOKEN_KEY};
+use crate::support::{TOKEN_KEY, TestServer, admin, nested, user};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const SECRETS: &str = "/api/v1/namespaces/default/secrets";

@@ -13,7 +13,7 @@ use http_body_util::{BodyExt, Full};
 use keelstone_apiserver::RunningApiServer;
 use keelstone_env::{BoxedIo, Env};
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tower::ServiceExt;
 
@@ -48,7 +48,7 @@ async fn answer(path: &str, request: &Value) -> Option<Value> {
         "/silent" => return None,
         "/other" => {
             return Some(json!({"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1",
-                                       "response": {"uid": "other", "allowed": true}}))
+                                       "response": {"uid": "other", "allowed": true}}));
         }
         "/label" => label("labelled"),
         "/container" => patch(json!([

@@ -6,7 +6,7 @@ use std::{
 };
 
 use keelstone_env::{BoxedIo, Env};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::net::read_head;

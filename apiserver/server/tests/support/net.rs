@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Env, Listener, Net};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream},
-    sync::{mpsc, Mutex as AsyncMutex},
+    sync::{Mutex as AsyncMutex, mpsc},
 };
 
 const BUFFER_BYTES: usize = 64 * 1024;

@@ -55,11 +55,7 @@ impl SlowKv {
 impl EtcdKv for SlowKv {
     fn slack(&self) -> Duration {
         // Only a store that is slow for all keys knows it.
-        if self.prefix.is_empty() {
-            self.write_time
-        } else {
-            Duration::ZERO
-        }
+        if self.prefix.is_empty() { self.write_time } else { Duration::ZERO }
     }
 
     async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, KvError> {

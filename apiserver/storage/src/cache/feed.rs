@@ -1,8 +1,8 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicUsize, Ordering::Relaxed},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -10,14 +10,14 @@ use std::{
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use keelstone_env::{
-    fault::{self, Point, Sight},
     Backoff, Env,
+    fault::{self, Point, Sight},
 };
-use keelstone_etcd_api::{mvccpb, pb, ApiError};
+use keelstone_etcd_api::{ApiError, mvccpb, pb};
 use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::{
-    sync::{watch, Semaphore},
+    sync::{Semaphore, watch},
     task::JoinHandle,
 };
 
@@ -28,7 +28,8 @@ use super::{
     trim::trim,
 };
 use crate::{
-    access::{revision_of, Deadline, StoreAccess},
+    Encryption, PastState, Storage, StorageConfig,
+    access::{Deadline, StoreAccess, revision_of},
     constants::{
         CHANGES_BYTES_MAX, FEED_CHECK_INTERVAL, FEED_CHECK_WAIT, FEED_RETRY_PAUSE_MAX, FEED_RETRY_PAUSE_MIN,
         KMS_CHECK_INTERVAL, KMS_RETRY_PAUSE, PAST_LIST_BYTES_MAX, ROOT, UNTRIMMED_BYTES_MAX, WATCH_DRAIN_TIMEOUT,
@@ -36,7 +37,6 @@ use crate::{
     },
     etcd::EtcdStorage,
     past::PastStorage,
-    Encryption, PastState, Storage, StorageConfig,
 };
 
 /// All watch caches, and the feed: the one watch of the store that keeps them up to date.

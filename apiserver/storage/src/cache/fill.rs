@@ -3,7 +3,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::resource::ResourceCache;
-use crate::{access::StoreAccess, constants::FILL_RETRY_PAUSE, etcd::EtcdStorage, etcd_list, ListOptions};
+use crate::{ListOptions, access::StoreAccess, constants::FILL_RETRY_PAUSE, etcd::EtcdStorage, etcd_list};
 
 /// Loads a resource until it succeeds. The feed must be open before the list is read, so that no change falls
 /// between the two: `feed_open` becomes the revision at which it was opened.

@@ -11,11 +11,12 @@ use tokio::time::Instant;
 
 use super::{changes::Changes, objects::Objects, watchers::Watchers};
 use crate::{
+    Predicate, StorageConfig, StoredObject, TypeFields, Unreadable,
     change::Change,
     compression::Dictionaries,
-    constants::{LIST_SAMPLE_OBJECTS, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX, UNDECRYPTABLE_OBJECTS_MAX},
+    constants::{LIST_SAMPLE_OBJECTS, PAGED_LIST_AGE_MAX, PAGED_LISTS_MAX, UNDECRYPTABLE_OBJECTS_MAX},
     own_writes::OwnWrites,
-    unreadable, Predicate, StorageConfig, StoredObject, TypeFields, Unreadable,
+    unreadable,
 };
 
 /// The watch cache of one resource: its objects and their recent changes.
@@ -187,11 +188,7 @@ impl State {
 
     /// The revision of the cached objects, given the feed's revision as read before them.
     pub fn revision(&self, feed: i64) -> i64 {
-        if self.current() {
-            feed.max(self.revision)
-        } else {
-            self.revision
-        }
+        if self.current() { feed.max(self.revision) } else { self.revision }
     }
 
     pub fn changes(&self) -> &Changes {

@@ -11,12 +11,13 @@ use tokio::time::{timeout, timeout_at};
 
 use super::{feed::Shared, resource::ResourceCache, watch};
 use crate::{
+    Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StoredObject, Unreadable, Update, WatchEvents,
+    WatchOptions, WatchStart,
     constants::{ATTEMPT_SLACKS, FRESHNESS_WAIT, UNDECRYPTABLE_OBJECTS_MAX},
     continue_token::ContinueToken,
-    error::{too_large_resource_version, too_old_resource_version, StoreError},
+    error::{StoreError, too_large_resource_version, too_old_resource_version},
     etcd::EtcdStorage,
-    etcd_list, etcd_watch, Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StoredObject, Unreadable,
-    Update, WatchEvents, WatchOptions, WatchStart,
+    etcd_list, etcd_watch,
 };
 
 /// Storage that answers lists and watches from a watch cache, and asks the store where the cache cannot.
@@ -243,11 +244,7 @@ impl CachedStorage {
 
     /// One read sees only a part of the resource. Only a filled cache knows that an object is alone in being undecryptable.
     fn undecryptable_max(&self) -> usize {
-        if self.cache.read().is_usable() {
-            UNDECRYPTABLE_OBJECTS_MAX
-        } else {
-            0
-        }
+        if self.cache.read().is_usable() { UNDECRYPTABLE_OBJECTS_MAX } else { 0 }
     }
 
     async fn open_watch(&self, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {

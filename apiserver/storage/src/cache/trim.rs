@@ -22,7 +22,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{cache::resource::Written, StorageConfig, StoredObject};
+    use crate::{StorageConfig, StoredObject, cache::resource::Written};
 
     fn cache(resource: &str) -> Arc<ResourceCache> {
         let resource = GroupResource { group: String::new(), resource: resource.into() };

@@ -6,12 +6,12 @@ use tokio::{sync::OwnedSemaphorePermit, time::sleep_until};
 
 use super::{feed::Shared, resource::ResourceCache, storage::CachedStorage, watchers::Watcher};
 use crate::{
+    Predicate, StoredObject, WatchEvent, WatchEvents, WatchOptions, WatchStart,
     constants::{
         BOOKMARK_BEFORE_END, BOOKMARK_INTERVAL, FILL_RETRY_AFTER_S, WATCH_PIECE_BYTES_MAX, WATCH_STEP_CHANGES_MAX,
     },
     error::too_old_resource_version,
     etcd_watch::Resume,
-    Predicate, StoredObject, WatchEvent, WatchEvents, WatchOptions, WatchStart,
 };
 
 /// A century: the timeout of a watch without an end.

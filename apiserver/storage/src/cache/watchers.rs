@@ -4,14 +4,14 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc,
+        atomic::{AtomicU64, Ordering},
     },
 };
 
 use tokio::sync::Notify;
 
-use crate::{change::Change, Predicate};
+use crate::{Predicate, change::Change};
 
 /// The value of `Watcher::due` while no change concerns the watcher.
 const NOTHING_DUE: u64 = u64::MAX;

@@ -1,7 +1,7 @@
 //! Joins two encryption configurations, so that no key of either is lost.
 
 use keelstone_machinery::codec;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::Encryption;
 

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use keelstone_env::{Env, Random};
 use keelstone_machinery::{codec, gvk::GroupResource, meta};
 use serde::{Deserialize, Serialize};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::{constants::ROOT, envelope, EnvelopeError, StorageConfig};
+use crate::{EnvelopeError, StorageConfig, constants::ROOT, envelope};
 
-pub(crate) use keys::key_name;
 pub use keys::Keys;
+pub(crate) use keys::key_name;
 use keys::{Key, Provider};
 pub(crate) use kms::format::split as split_kms;
 use kms::{Kms, KmsConfig};

@@ -7,17 +7,16 @@ use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_storage::{
-    constants::{
-        BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, COMPACTION_INTERVAL, OPERATION_TIMEOUT, PAGED_LISTS_MAX,
-        PAGED_LIST_AGE_MAX, PROGRESS_WATCH_TIMEOUT, REPLAY_SKIPPED_CHANGES_MAX, WATCH_PIECES_MAX,
-        WATCH_PIECE_BYTES_MAX,
-    },
-    testing::{MemoryKv, TxnFault},
     CachedStorage, Cacher, Freshness, ListOptions, Outcome, Preconditions, Predicate, Storage, StorageConfig,
     StoredObject, Update, Verdict, WatchEvent, WatchEvents, WatchOptions, WatchStart,
+    constants::{
+        BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, COMPACTION_INTERVAL, OPERATION_TIMEOUT, PAGED_LIST_AGE_MAX,
+        PAGED_LISTS_MAX, PROGRESS_WATCH_TIMEOUT, REPLAY_SKIPPED_CHANGES_MAX, WATCH_PIECE_BYTES_MAX, WATCH_PIECES_MAX,
+    },
+    testing::{MemoryKv, TxnFault},
 };
 use keelstone_store_client::EtcdKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 struct World {
     kv: Arc<MemoryKv>,

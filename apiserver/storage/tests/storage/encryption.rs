@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_machinery::gvk::GroupResource;
-use keelstone_storage::{testing::MemoryKv, Cacher, Encryption, Freshness, Outcome, Storage, StorageConfig};
+use keelstone_storage::{Cacher, Encryption, Freshness, Outcome, Storage, StorageConfig, testing::MemoryKv};
 use keelstone_store_client::EtcdKv;
 use serde_json::json;
 

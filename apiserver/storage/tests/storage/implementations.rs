@@ -10,7 +10,7 @@ use std::{
 use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_machinery::gvk::GroupResource;
-use keelstone_storage::{testing::MemoryKv, Cacher, EtcdStorage, Storage, StorageConfig, StoreAccess};
+use keelstone_storage::{Cacher, EtcdStorage, Storage, StorageConfig, StoreAccess, testing::MemoryKv};
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
 
 fn pods() -> StorageConfig {

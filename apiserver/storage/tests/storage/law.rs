@@ -9,8 +9,8 @@ use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_machinery::gvk::GroupResource;
 use keelstone_storage::{
-    testing::MemoryKv, CachedStorage, Cacher, Freshness, ListOptions, Predicate, Storage, StorageConfig, WatchEvent,
-    WatchOptions, WatchStart,
+    CachedStorage, Cacher, Freshness, ListOptions, Predicate, Storage, StorageConfig, WatchEvent, WatchOptions,
+    WatchStart, testing::MemoryKv,
 };
 use keelstone_store_client::EtcdKv;
 use proptest::prelude::*;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{header, Method, Request, Response};
+use http::{Method, Request, Response, header};
 use http_body_util::{BodyExt, Full};
 use hyper::{
     body::Incoming,
     client::conn::http2::{Builder, SendRequest},
 };
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use keelstone_bench::{io, Failure, Outcome};
+use keelstone_bench::{Failure, Outcome, io};
 use keelstone_env::{ClientTls, Env, TlsConnector};
 
 use crate::constants::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};

@@ -6,15 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base64::{prelude::BASE64_STANDARD as STANDARD, Engine};
+use base64::{Engine, prelude::BASE64_STANDARD as STANDARD};
 use keelstone_bench::{
-    io,
+    Failure, Outcome, io,
     load::Servers,
-    process::{free_ports, Process},
-    usage, Failure, Outcome,
+    process::{Process, free_ports},
+    usage,
 };
 use keelstone_e2e::kube_apiserver;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{

@@ -9,11 +9,12 @@ use std::{
 
 use http::Method;
 use keelstone_bench::{
-    load::{counted, Servers},
+    Failure, Outcome,
+    load::{Servers, counted},
     report::Table,
-    usage, Failure, Outcome,
+    usage,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{

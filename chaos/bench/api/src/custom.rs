@@ -5,10 +5,10 @@ use std::time::Duration;
 use http::Method;
 use http_body_util::BodyExt;
 use keelstone_bench::{
-    load::{counted, Sample},
     Failure, Outcome,
+    load::{Sample, counted},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{

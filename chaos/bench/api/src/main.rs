@@ -28,9 +28,9 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 use clap::Parser;
 // glibc gives the pages of each large answer back, and the next one would pay for their page faults.
 use keelstone_allocator as _;
-use keelstone_bench::{io, load::Servers, report::Table, Failure, Outcome};
+use keelstone_bench::{Failure, Outcome, io, load::Servers, report::Table};
 use keelstone_chaos_bed::isolation;
-use tokio::signal::unix::{signal, SignalKind};
+use tokio::signal::unix::{SignalKind, signal};
 
 use constants::{DEPLOYMENTS, NODES, REST, SCHEDULED_PODS};
 use control_plane::ControlPlane;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use keelstone_bench::{load::Servers, Failure, Outcome};
+use keelstone_bench::{Failure, Outcome, load::Servers};
 use tokio::time::sleep;
 
 use crate::{

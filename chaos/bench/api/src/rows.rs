@@ -7,15 +7,14 @@ use std::{
 
 use http::Method;
 use keelstone_bench::{
-    go_clients, io,
-    load::{counted, Sample, Servers},
-    Failure, Outcome,
+    Failure, Outcome, go_clients, io,
+    load::{Sample, Servers, counted},
 };
 use serde_json::json;
 
 use crate::{
     client::{Client, JSON, MERGE_PATCH, PROTOBUF},
-    constants::{CLIENTS, LISTED_OBJECTS, LIST_CLIENTS, PAGE_OBJECTS, WATCH_LISTS, WATCH_LIST_OBJECTS},
+    constants::{CLIENTS, LIST_CLIENTS, LISTED_OBJECTS, PAGE_OBJECTS, WATCH_LIST_OBJECTS, WATCH_LISTS},
     control_plane::ControlPlane,
     objects::{collection, config_map, name, pod},
     watchers,

@@ -9,11 +9,11 @@ use std::{
 
 use http::Method;
 use keelstone_bench::{
-    load::{counted, Servers},
-    report::Table,
     Failure, Outcome,
+    load::{Servers, counted},
+    report::Table,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{

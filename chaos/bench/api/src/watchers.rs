@@ -6,15 +6,15 @@ use http::Method;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use keelstone_bench::{
-    histogram::Histogram,
-    load::{await_delivery, counted, open, Sample, Servers},
     Failure, Outcome,
+    histogram::Histogram,
+    load::{Sample, Servers, await_delivery, counted, open},
 };
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{Client, JSON},
-    constants::{TEXT_BYTES, WATCHED_OBJECTS, WATCH_LISTS, WATCH_LIST_OBJECTS},
+    constants::{TEXT_BYTES, WATCH_LIST_OBJECTS, WATCH_LISTS, WATCHED_OBJECTS},
     control_plane::ControlPlane,
     objects::{collection, config_map, name as object_name},
     rows::{creates, make_namespace},

@@ -8,9 +8,8 @@ use std::{
 };
 
 use crate::{
-    io,
+    Failure, Outcome, io,
     load::{Sample, Servers},
-    Failure, Outcome,
 };
 
 /// Has `program` send `count` requests to `target`, and blocks until it has ended.

@@ -9,10 +9,10 @@ use std::{
 
 use tokio::{
     task::JoinSet,
-    time::{sleep, sleep_until, timeout, Instant},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
-use crate::{histogram::Histogram, Failure, Outcome};
+use crate::{Failure, Outcome, histogram::Histogram};
 
 /// A call that takes longer counts as failed.
 pub const CALL_TIME_MAX: Duration = Duration::from_secs(20);

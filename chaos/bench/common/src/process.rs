@@ -6,7 +6,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::{io, Failure, Outcome};
+use crate::{Failure, Outcome, io};
 
 /// A process that ends with this value.
 pub struct Process(Child);

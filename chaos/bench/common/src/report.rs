@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{io, load::Sample, Failure, Outcome};
+use crate::{Failure, Outcome, io, load::Sample};
 
 const MARK_END: &str = "<!-- end of the table -->";
 const MIB: f64 = (1 << 20) as f64;

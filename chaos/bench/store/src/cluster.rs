@@ -12,13 +12,14 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use crate::{
+    Failure, Outcome,
     client::Connection,
     constants::{START_TIME_MAX, STOP_TIME_MAX},
     io,
     load::Servers,
     process::free_ports,
     system::{MemberArguments, System},
-    usage, Failure, Outcome,
+    usage,
 };
 
 /// A running cluster; its processes and folders end with it.

@@ -20,7 +20,7 @@ use std::{path::PathBuf, process::ExitCode};
 use clap::Parser;
 // glibc gives the pages of each large answer back, and the faults for the next one take a tenth of the machine.
 use keelstone_allocator as _;
-use keelstone_bench::{histogram, io, load, process, report, usage, Failure, Outcome};
+use keelstone_bench::{Failure, Outcome, histogram, io, load, process, report, usage};
 
 use plan::Plan;
 use system::System;

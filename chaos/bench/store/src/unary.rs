@@ -16,15 +16,15 @@ use prost::Message;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
         TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
     },
-    sync::{oneshot, Notify},
+    sync::{Notify, oneshot},
 };
 
 use crate::{
-    constants::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES},
     Failure, Outcome,
+    constants::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES},
 };
 
 /// HTTP/2's first bytes (RFC 9113, 3.4).

@@ -5,7 +5,7 @@ use std::{
     process::Stdio,
 };
 
-use keelstone_chaos_bed::{shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, shell};
 use tokio::process::Command;
 
 use crate::registry::Registry;

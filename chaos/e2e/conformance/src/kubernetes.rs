@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use keelstone_chaos_bed::{shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, shell};
 use keelstone_e2e::kube_apiserver::{certificate_flags, etcd_flags, server_flags};
 use tokio::{
     process::{Child, Command},

@@ -12,11 +12,11 @@ mod wider;
 
 use std::{num::NonZeroUsize, path::PathBuf, process::ExitCode, time::Instant};
 
-use clap::{builder::ArgPredicate, Parser};
-use keelstone_chaos_bed::{interrupt::until_interrupted, isolation, Failure, Outcome, Work};
+use clap::{Parser, builder::ArgPredicate};
+use keelstone_chaos_bed::{Failure, Outcome, Work, interrupt::until_interrupted, isolation};
 
 use crate::{
-    cluster::{succeed, Cluster},
+    cluster::{Cluster, succeed},
     kubernetes::Kubernetes,
     results::{Changes, Results, Verdict, Verdicts, Which},
     suite::Suite,

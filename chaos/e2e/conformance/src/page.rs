@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use keelstone_chaos_bed::{Failure, Outcome};
 
-use crate::results::{Results, Test, FAILED, NOT_TRIED, PASSED, SKIPPED};
+use crate::results::{FAILED, NOT_TRIED, PASSED, Results, SKIPPED, Test};
 
 const END: &str = "<!-- end of the tables -->\n";
 

@@ -12,9 +12,9 @@ use std::{
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::{body::Incoming, service::service_fn, Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode, body::Incoming, service::service_fn};
 use hyper_util::rt::TokioIo;
-use keelstone_chaos_bed::{shell, Outcome};
+use keelstone_chaos_bed::{Outcome, shell};
 use serde::Deserialize;
 use tokio::{net::TcpListener, process::Command};
 

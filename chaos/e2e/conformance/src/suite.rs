@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_chaos_bed::{interrupt::interruption, shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, interrupt::interruption, shell};
 use serde::Deserialize;
 use tokio::process::{Child, Command};
 

@@ -2,16 +2,15 @@
 
 use std::{collections::BTreeMap, path::Path, time::Instant};
 
-use keelstone_chaos_bed::{shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, shell};
 use tokio::net::TcpListener;
 
 use crate::{
-    page,
+    Arguments, page,
     registry::Registry,
     results::{Results, Test, Verdict, Verdicts, Which},
     run_and_repeat_lost,
     suite::Suite,
-    Arguments,
 };
 
 /// A test with one of these marks is none of the wider suite, unless it is of [`SLOW_AREAS`] and serial or slow.
@@ -134,19 +133,11 @@ fn belongs(name: &str) -> bool {
 }
 
 fn gate(name: &str) -> &'static str {
-    if name.contains("[Serial]") {
-        SERIAL
-    } else {
-        PARALLEL
-    }
+    if name.contains("[Serial]") { SERIAL } else { PARALLEL }
 }
 
 fn nodes_needed(name: &str) -> u32 {
-    if OF_SIX_NODES.iter().any(|phrase| name.contains(phrase)) {
-        6
-    } else {
-        1
-    }
+    if OF_SIX_NODES.iter().any(|phrase| name.contains(phrase)) { 6 } else { 1 }
 }
 
 /// A line for each test of the wider suite among `names`, and no other: none can be dropped from the file unnoticed.

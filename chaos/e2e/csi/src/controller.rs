@@ -1,15 +1,15 @@
 use keelstone_plugin_api::csi::{
-    controller_server::Controller,
-    controller_service_capability::{rpc, Rpc, Type},
     ControllerExpandVolumeRequest, ControllerExpandVolumeResponse, ControllerGetCapabilitiesRequest,
     ControllerGetCapabilitiesResponse, ControllerPublishVolumeRequest, ControllerPublishVolumeResponse,
     ControllerServiceCapability, ControllerUnpublishVolumeRequest, ControllerUnpublishVolumeResponse,
     CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse, GetCapacityRequest,
     GetCapacityResponse, Volume,
+    controller_server::Controller,
+    controller_service_capability::{Rpc, Type, rpc},
 };
-use tonic::{async_trait, Request, Response, Status};
+use tonic::{Request, Response, Status, async_trait};
 
-use crate::{volumes, Answer, Driver};
+use crate::{Answer, Driver, volumes};
 
 /// The size of a volume if nobody asks for more.
 const BYTES_MIN: i64 = 1 << 20;
@@ -24,7 +24,7 @@ impl Controller for Driver {
             let bytes = request.capacity_range.map_or(0, |range| range.required_bytes).max(BYTES_MIN);
             let volume = match self.0.volumes.get(&id) {
                 Ok(volume) if volume.bytes < bytes => {
-                    return Err(Status::already_exists("a smaller one has this name"))
+                    return Err(Status::already_exists("a smaller one has this name"));
                 }
                 Ok(volume) => volume,
                 Err(_) if bytes > self.0.options.capacity_bytes - self.0.volumes.all_bytes() => {

@@ -1,10 +1,10 @@
 use keelstone_plugin_api::csi::{
-    identity_server::Identity,
-    plugin_capability::{service, volume_expansion, Service, Type, VolumeExpansion},
     GetPluginCapabilitiesRequest, GetPluginCapabilitiesResponse, GetPluginInfoRequest, GetPluginInfoResponse,
     PluginCapability, ProbeRequest, ProbeResponse,
+    identity_server::Identity,
+    plugin_capability::{Service, Type, VolumeExpansion, service, volume_expansion},
 };
-use tonic::{async_trait, Request, Response};
+use tonic::{Request, Response, async_trait};
 
 use crate::{Answer, Driver};
 

@@ -1,18 +1,18 @@
 use std::path::{Path, PathBuf};
 
 use keelstone_plugin_api::csi::{
-    node_server::Node,
-    node_service_capability::{rpc, Rpc, Type},
-    volume_usage::Unit,
     NodeExpandVolumeRequest, NodeExpandVolumeResponse, NodeGetCapabilitiesRequest, NodeGetCapabilitiesResponse,
     NodeGetInfoRequest, NodeGetInfoResponse, NodeGetVolumeStatsRequest, NodeGetVolumeStatsResponse,
     NodePublishVolumeRequest, NodePublishVolumeResponse, NodeServiceCapability, NodeStageVolumeRequest,
     NodeStageVolumeResponse, NodeUnpublishVolumeRequest, NodeUnpublishVolumeResponse, NodeUnstageVolumeRequest,
     NodeUnstageVolumeResponse, Topology, VolumeUsage,
+    node_server::Node,
+    node_service_capability::{Rpc, Type, rpc},
+    volume_usage::Unit,
 };
-use tonic::{async_trait, Request, Response, Status};
+use tonic::{Request, Response, Status, async_trait};
 
-use crate::{mounts, volumes::Volume, Answer, Driver};
+use crate::{Answer, Driver, mounts, volumes::Volume};
 
 /// The key in the volume context by which the node marks volumes that live and end with their pod.
 const EPHEMERAL: &str = "csi.storage.k8s.io/ephemeral";

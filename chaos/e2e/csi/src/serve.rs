@@ -7,13 +7,13 @@ use std::{
 use keelstone_plugin_api::{
     csi::{controller_server::ControllerServer, identity_server::IdentityServer, node_server::NodeServer},
     registration::{
-        registration_server::{Registration, RegistrationServer},
         InfoRequest, PluginInfo, RegistrationStatus, RegistrationStatusResponse,
+        registration_server::{Registration, RegistrationServer},
     },
 };
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
-use tonic::{async_trait, transport::Server, Request, Response};
+use tonic::{Request, Response, async_trait, transport::Server};
 
 use crate::{Answer, Driver};
 

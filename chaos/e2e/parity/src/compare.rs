@@ -17,7 +17,7 @@ use crate::{
     generate::{self, pointers, remove},
     intended::{self, Mismatch},
     level::{Finding, Level, Verdict},
-    program::{Program, Step, NAMESPACE},
+    program::{NAMESPACE, Program, Step},
     script::Answer,
     server::{Server, Session},
     steps::is_timeout,

@@ -12,7 +12,7 @@ use std::{
 
 use clap::{Parser, ValueEnum};
 use futures::future::try_join_all;
-use keelstone_chaos_bed::{interrupt::until_interrupted, isolation, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, interrupt::until_interrupted, isolation};
 use keelstone_client::{Client, TcpOptions};
 use keelstone_e2e::kube_apiserver::Disposable;
 use keelstone_env::{ClientTls, Env};

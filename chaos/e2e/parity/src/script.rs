@@ -17,9 +17,9 @@
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use bytes::Bytes;
-use http::{header, HeaderValue, Request, Response};
+use http::{HeaderValue, Request, Response, header};
 use keelstone_machinery::{codec, meta, schema::Schema, zeros};
-use serde_json::{json, Number, Value};
+use serde_json::{Number, Value, json};
 
 /// Headers of answers that clients go by.
 const TOLD: [&str; 5] = ["content-type", "warning", "retry-after", "location", "allow"];

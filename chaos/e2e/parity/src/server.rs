@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, io, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::{header, HeaderValue, Request, Response};
+use http::{HeaderValue, Request, Response, header};
 use http_body_util::Full;
 use keelstone_env::{Env, HttpClient};
 use serde_json::Value;
 use tokio::{
     sync::Mutex,
-    time::{sleep, Instant},
+    time::{Instant, sleep},
 };
 
 use crate::{

@@ -47,7 +47,7 @@ where
 mod tests {
     use std::{cell::Cell, future::ready};
 
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::{

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use keelstone_chaos_bed::{found, interrupt::ends_with_us, shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, found, interrupt::ends_with_us, shell};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::{process::Command, time::sleep};

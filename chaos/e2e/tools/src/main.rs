@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::{Args, Parser, Subcommand};
-use keelstone_chaos_bed::{interrupt::until_interrupted, isolation, machines, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, interrupt::until_interrupted, isolation, machines};
 use keelstone_e2e::{guide::Page, kube_apiserver::Disposable};
 
 /// Every port is free in the new network. These leave the usual ones to the command.

@@ -10,15 +10,15 @@ use std::{
 use keelstone_link::Delay;
 
 use crate::{
-    clock,
-    constants::{client_address, host_address, BRIDGE, CLIENTS_MAX, DISK_BYTES, HOSTS_MAX},
+    Failure, Outcome, clock,
+    constants::{BRIDGE, CLIENTS_MAX, DISK_BYTES, HOSTS_MAX, client_address, host_address},
     disk::Disk,
     faulty::FaultyDisk,
     firewall::Firewall,
     host::Host,
     isolation::require,
     mounts::Mounts,
-    network, shell, tool, Failure, Outcome,
+    network, shell, tool,
 };
 
 /// The optional equipment of the hosts.

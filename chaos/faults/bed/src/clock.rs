@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{constants::POLL, Outcome};
+use crate::{Outcome, constants::POLL};
 
 /// A program says its version within this time, also on a busy machine.
 const STARTS_MAX: Duration = Duration::from_secs(5);

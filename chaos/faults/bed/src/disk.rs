@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{constants::FULL_LEFT_BYTES, shell, Outcome};
+use crate::{Outcome, constants::FULL_LEFT_BYTES, shell};
 
 /// `_IOR('X', 125, __u32)`, of linux/fs.h (EXT4_IOC_SHUTDOWN is the same number).
 const FS_IOC_SHUTDOWN: libc::c_ulong = 0x8004_587d;

@@ -9,8 +9,8 @@ use std::{
     os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::{
-        atomic::{AtomicBool, AtomicU64, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, UNIX_EPOCH},
 };
@@ -22,7 +22,7 @@ use fuser::{
     WriteFlags,
 };
 
-use crate::{constants::POLL, Failure, Outcome};
+use crate::{Failure, Outcome, constants::POLL};
 
 /// Names are looked up each time: the folder behind changes without this filesystem, when it loses power.
 const TTL: Duration = Duration::ZERO;

@@ -7,7 +7,7 @@ use std::{
     net::Ipv4Addr,
 };
 
-use crate::{shell::tool, Outcome};
+use crate::{Outcome, shell::tool};
 
 /// The source and the destination of packets: one direction.
 pub type Pair = (Ipv4Addr, Ipv4Addr);

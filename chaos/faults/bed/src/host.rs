@@ -10,7 +10,7 @@ use std::{
 };
 
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use tokio::process::{Child, Command};
@@ -18,12 +18,12 @@ use tokio::process::{Child, Command};
 use keelstone_link::{Delay, Link, Uplink};
 
 use crate::{
-    clock,
+    Failure, Outcome, clock,
     constants::{POLL, STOP_TIME_MAX},
     disk::Disk,
     faulty::FaultyDisk,
     mounts::Mounts,
-    network, shell, Failure, Outcome,
+    network, shell,
 };
 
 /// The command that a host runs.

@@ -2,7 +2,7 @@
 
 use std::{future::Future, path::Path, process::Command};
 
-use tokio::signal::unix::{signal, SignalKind};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{Failure, Outcome};
 

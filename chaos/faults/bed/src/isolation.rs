@@ -10,11 +10,11 @@ use std::{
 };
 
 use nix::{
-    sched::{unshare, CloneFlags},
+    sched::{CloneFlags, unshare},
     unistd::{getegid, geteuid},
 };
 
-use crate::{found, shell, sweep, work::Work, Failure, Outcome};
+use crate::{Failure, Outcome, found, shell, sweep, work::Work};
 
 /// Names the run's folder, and tells the inner process that it is inside.
 const MARK: &str = "KEELSTONE_CHAOS_ISOLATED";

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{isolation::WORK_ROOT, Failure, Launch, Outcome, Work};
+use crate::{Failure, Launch, Outcome, Work, isolation::WORK_ROOT};
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 /// A cgroup is named `<PREFIX><run's work directory>.<host>`.

@@ -4,7 +4,7 @@ use std::{fmt::Write, net::Ipv4Addr};
 
 use keelstone_link::{Delay, Link};
 
-use crate::{constants::BRIDGE, shell, tool, Outcome};
+use crate::{Outcome, constants::BRIDGE, shell, tool};
 
 /// Creates the bridge, with its own address `first` and any `others`.
 pub fn create_bridge(first: Ipv4Addr, others: impl IntoIterator<Item = Ipv4Addr>) -> Outcome<()> {

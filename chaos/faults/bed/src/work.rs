@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{shell, Outcome};
+use crate::{Outcome, shell};
 
 /// A run's folder, named `<pid>-<start time of the process in ticks>`; removed when this is dropped.
 #[derive(Debug)]

@@ -15,6 +15,6 @@ mod target;
 mod windows;
 pub mod workloads;
 
-pub use api::{read_by_list, revision, Api};
+pub use api::{Api, read_by_list, revision};
 pub use pki::Pki;
 pub use target::{Timings, WholeTarget};

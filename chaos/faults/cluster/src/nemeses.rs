@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use keelstone_chaos_bed::{between, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, between};
 use keelstone_chaos_store::{
-    nemeses::{all as of_members, dice, Harm, Nemesis},
-    schedule::Fault,
     Cluster,
+    nemeses::{Harm, Nemesis, all as of_members, dice},
+    schedule::Fault,
 };
 use rand::Rng;
 

@@ -2,11 +2,11 @@
 #![allow(clippy::ptr_arg)] // some add a line, and all have one type
 
 use keelstone_chaos_store::{
-    planted::{of, Plant},
-    record::NEMESIS,
     Class, Line,
+    planted::{Plant, of},
+    record::NEMESIS,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{nemeses::takes_all_masters, workloads::CACHED};
 

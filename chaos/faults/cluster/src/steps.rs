@@ -2,19 +2,19 @@
 //! fault until something was seen.
 
 use keelstone_chaos_store::{
-    record::{Class, NEMESIS},
     Line,
+    record::{Class, NEMESIS},
 };
 use keelstone_checkers::{
-    node_times::What,
-    objects::{changes, text, Change},
     Event,
+    node_times::What,
+    objects::{Change, changes, text},
 };
 
 use crate::{
     nemeses::WORKER_LOSSES,
     windows::Windows,
-    workloads::{node_changes, STEADY},
+    workloads::{STEADY, node_changes},
 };
 
 /// A step of one fault, in microseconds from its start.

@@ -8,14 +8,14 @@ use std::{
 };
 
 use keelstone_agent::containerd::Containerd;
-use keelstone_chaos_bed::{constants::host_address, Failure, Host, Launch, Outcome};
+use keelstone_chaos_bed::{Failure, Host, Launch, Outcome, constants::host_address};
 use keelstone_chaos_store::{
     constants::{CLIENT_PORT, PEER_PORT},
-    target::{files_in, manifests, Part, Target},
+    target::{Part, Target, files_in, manifests},
 };
 use keelstone_env::{ClientTls, Env, TlsConnector};
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use tokio::process::{Child, Command};

@@ -2,4 +2,4 @@
 
 pub mod partitions;
 
-pub use keelstone_consistency::report::{page, About, Extra};
+pub use keelstone_consistency::report::{About, Extra, page};

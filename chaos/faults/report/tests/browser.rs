@@ -6,7 +6,7 @@ use std::{
     process::{Command, Output},
 };
 
-use keelstone_chaos_report::{page, About};
+use keelstone_chaos_report::{About, page};
 use keelstone_consistency::{
     line::{Class, Line, NEMESIS},
     verdict::{Check, Verdict},

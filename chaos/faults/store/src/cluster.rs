@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use keelstone_chaos_bed::{constants::client_address as client_source, Bed, Failure, Host, Outcome};
+use keelstone_chaos_bed::{Bed, Failure, Host, Outcome, constants::client_address as client_source};
 use keelstone_etcd_api::pb;
 use keelstone_workloads::requests::get;
 

@@ -11,8 +11,8 @@ use keelstone_etcd_api::pb::{
 };
 use tokio::{net::TcpSocket, time::timeout};
 use tonic::{
-    transport::{Channel, Endpoint},
     Code, Response, Status, Streaming,
+    transport::{Channel, Endpoint},
 };
 
 use crate::{

@@ -21,9 +21,9 @@ pub mod verdict;
 pub mod workloads;
 
 pub use cluster::Cluster;
-pub use ending::{record as record_ending, STORE};
-pub use etcd_client::{dial, EtcdClient, Reply};
+pub use ending::{STORE, record as record_ending};
+pub use etcd_client::{EtcdClient, Reply, dial};
 pub use keelstone_consistency::figures;
 pub use record::{Class, Line, Recorder};
-pub use run::{history_file, run, run_paced, Options, Recorded};
-pub use verdict::{judge, Verdict};
+pub use run::{Options, Recorded, history_file, run, run_paced};
+pub use verdict::{Verdict, judge};

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use keelstone_chaos_bed::{Failure, Outcome};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     record::{Class, Line},

@@ -3,14 +3,14 @@
 use std::{
     path::{Path, PathBuf},
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use keelstone_chaos_bed::{clock, Bed, BedOptions, Failure, Outcome};
-use rand::{rngs::SmallRng, Rng, SeedableRng};
+use keelstone_chaos_bed::{Bed, BedOptions, Failure, Outcome, clock};
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 use tokio::task::JoinHandle;
 
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
     schedule::{Planned, Schedule},
     strikes::{start_ended, strike},
     target::Target,
-    workloads::{watch_event, Actor, Workload},
+    workloads::{Actor, Workload, watch_event},
 };
 
 /// How a run is made.

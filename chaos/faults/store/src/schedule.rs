@@ -4,7 +4,7 @@
 use std::{path::Path, time::Duration};
 
 use keelstone_chaos_bed::{Failure, Outcome};
-use rand::{rngs::SmallRng, seq::SliceRandom, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::SmallRng, seq::SliceRandom};
 use serde::{Deserialize, Serialize};
 
 /// The victims of a fault. The leader is looked up when the fault strikes, so that one schedule fits every target.

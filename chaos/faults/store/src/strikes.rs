@@ -15,7 +15,7 @@ use tokio::{
 use crate::{
     cluster::Cluster,
     nemeses::Nemesis,
-    record::{Class, Line, Recorder, MISS, NEMESIS, SUITE},
+    record::{Class, Line, MISS, NEMESIS, Recorder, SUITE},
     schedule::{Fault, Schedule},
 };
 

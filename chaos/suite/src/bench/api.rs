@@ -1,13 +1,13 @@
 use std::{
     sync::{
-        atomic::{AtomicU32, Ordering},
         Arc,
+        atomic::{AtomicU32, Ordering},
     },
     time::{Duration, Instant},
 };
 
 use http::Method;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{median, milliseconds};
 use crate::{

@@ -14,7 +14,7 @@ use keelstone_bench::{
     report::Table,
     usage::{cpu_time, resident_bytes},
 };
-use keelstone_chaos_bed::{isolation::require, Disk};
+use keelstone_chaos_bed::{Disk, isolation::require};
 use nix::sys::stat::{major, minor};
 use tokio::time::sleep;
 

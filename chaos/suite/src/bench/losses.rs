@@ -8,7 +8,7 @@ use std::{
 };
 
 use http::Method;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{median, milliseconds};
 use crate::{

@@ -13,11 +13,11 @@ use std::{path::Path, time::Duration};
 
 pub use api::api;
 pub use failover::failover;
-pub use failover_table::{failover_table, FailoverTableArguments};
-pub use idle::{idle, IdleArguments};
+pub use failover_table::{FailoverTableArguments, failover_table};
+pub use idle::{IdleArguments, idle};
 pub use losses::losses;
-pub use partitions::{partitions, PartitionsArguments};
-pub use scale::{scale, ScaleArguments};
+pub use partitions::{PartitionsArguments, partitions};
+pub use scale::{ScaleArguments, scale};
 pub use up::up;
 
 use crate::{failure::Outcome, own_cluster::with_cluster};

@@ -10,7 +10,7 @@ use clap::Args;
 use futures::future::join_all;
 use http::Method;
 use keelstone_chaos_cluster::revision;
-use keelstone_chaos_report::partitions::{faults_csv, page, samples_csv, summary, Probe, Run, Sample};
+use keelstone_chaos_report::partitions::{Probe, Run, Sample, faults_csv, page, samples_csv, summary};
 use keelstone_chaos_store::figures::FaultFigures;
 use serde_json::json;
 use tokio::time::sleep;
@@ -19,8 +19,8 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::Connection,
     machines::{
-        workload::{collection, create, create_namespace, PROBE},
         Machines, Peers,
+        workload::{PROBE, collection, create, create_namespace},
     },
     story::items,
 };

@@ -5,13 +5,13 @@ use std::{
     fs::File,
     io::Read,
     sync::{
-        atomic::{AtomicU64, Ordering},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use futures::{future::join_all, stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use keelstone_chaos_store::{Cluster, EtcdClient, Line, Recorder, Reply};
 use keelstone_checkers::{Call, Event, Operation, Outcome as CallOutcome};
 use keelstone_etcd_api::{mvccpb, pb};
@@ -21,7 +21,7 @@ use keelstone_workloads::{
 };
 use tokio::{
     sync::RwLock,
-    time::{interval, sleep_until, Instant},
+    time::{Instant, interval, sleep_until},
 };
 
 use super::{figures::Write, members::NAMES};

@@ -3,18 +3,18 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use keelstone_chaos_bed::{between, Host};
+use keelstone_chaos_bed::{Host, between};
 use keelstone_chaos_store::{constants::PEER_PORT, target::client_address};
 use nix::sys::signal::Signal;
 use tokio::{
     net::TcpStream,
     task::block_in_place,
-    time::{sleep, sleep_until, timeout, Instant},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::{
     clients::Clients,
-    members::{log, others, Members, NAMES, RESTART_DELAY},
+    members::{Members, NAMES, RESTART_DELAY, log, others},
     rows::{Condition, Who},
 };
 use crate::{

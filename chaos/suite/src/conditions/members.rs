@@ -3,14 +3,14 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
         Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
 use keelstone_chaos_bed::Host;
-use keelstone_chaos_store::{constants::POLL, Cluster, Recorder};
+use keelstone_chaos_store::{Cluster, Recorder, constants::POLL};
 use nix::sys::signal::Signal;
 use tokio::time::sleep;
 

@@ -21,7 +21,7 @@ use std::{
 
 use clap::{Args, ValueEnum};
 use figures::{Figures, Verdict};
-use futures::{future::try_join_all, stream, StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use keelstone_bench::report::replace_table;
 use keelstone_chaos_bed::{
     found,
@@ -29,7 +29,7 @@ use keelstone_chaos_bed::{
     isolation, shell,
 };
 use keelstone_chaos_store::target::{by_name, program};
-use rows::{Condition, Row, ROWS};
+use rows::{Condition, ROWS, Row};
 use table::Measured;
 use tokio::{process::Command, time::sleep};
 

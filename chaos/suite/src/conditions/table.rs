@@ -1,9 +1,9 @@
 //! The table as Markdown, and the rows in which Keelstone misses its aims.
 
 use super::{
-    figures::{Figures, Verdict},
-    rows::{parameter, Row},
     System,
+    figures::{Figures, Verdict},
+    rows::{Row, parameter},
 };
 
 /// Keelstone's share of successful writes may be so many percentage points below etcd's.

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-use keelstone_chaos_bed::{constants::host_address, Host, Launch, MemoryLimit, Work};
+use keelstone_chaos_bed::{Host, Launch, MemoryLimit, Work, constants::host_address};
 use keelstone_chaos_cluster::Pki;
-use keelstone_chaos_store::target::{peer_url, Part, Target};
+use keelstone_chaos_store::target::{Part, Target, peer_url};
 
 use super::{
     members::NAMES,
-    rows::{parameter, Condition, Row},
+    rows::{Condition, Row, parameter},
 };
 use crate::failure::Outcome;
 

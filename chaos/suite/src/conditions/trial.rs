@@ -9,26 +9,27 @@ use std::{
 use futures::future::try_join_all;
 use keelstone_chaos_bed::{Bed, BedOptions, Work};
 use keelstone_chaos_store::{
+    Class, Cluster, Line, Recorder,
     constants::{CALL_TIME_MAX, HEAL_TIME_MAX, POLL, READY_TIME_MAX},
     history_file,
     record::NEMESIS,
     record_ending,
     target::Target,
-    workloads, Class, Cluster, Line, Recorder,
+    workloads,
 };
 use keelstone_workloads::requests::{get, guarded, put, revision};
 use serde_json::json;
 use tokio::{
     task::JoinSet,
-    time::{sleep, timeout, Instant},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
     clients::{self, Clients, VALUE_BYTES, WORKLOAD},
     faults,
     figures::{Figures, Verdict},
-    members::{log, others, Members, NAMES},
-    rows::{parameter, Condition, Row, Who},
+    members::{Members, NAMES, log, others},
+    rows::{Condition, Row, Who, parameter},
     target::RowTarget,
 };
 use crate::{

@@ -14,7 +14,7 @@ use std::{
 use crate::{
     cluster::Cluster,
     failure::{Failure, Outcome},
-    kubectl::{find_all, Program},
+    kubectl::{Program, find_all},
     own_cluster::with_cluster_of,
 };
 

@@ -9,7 +9,7 @@ use std::{
 use tokio::process::Command;
 
 use super::cases::Case;
-use crate::kubectl::{run, Said};
+use crate::kubectl::{Said, run};
 
 const SHOWN_CHARS: usize = 1_200;
 

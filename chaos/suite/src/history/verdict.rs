@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use http::Method;
 use keelstone_chaos_cluster::revision;
-use keelstone_checkers::{durability, linearizability, Event, History, Violation};
+use keelstone_checkers::{Event, History, Violation, durability, linearizability};
 use serde_json::json;
 
 use super::mirror::MirrorState;

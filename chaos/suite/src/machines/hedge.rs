@@ -8,13 +8,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use http::Method;
 use keelstone_etcd_api::pb;
 use serde_json::Value;
-use tokio::time::{interval, timeout, MissedTickBehavior};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::{Machines, StoreLeader, RECOVERY_MAX};
+use super::{Machines, RECOVERY_MAX, StoreLeader};
 use crate::{
     constants::REQUEST_MAX,
     failure::{Failure, Outcome},

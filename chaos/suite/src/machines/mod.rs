@@ -20,11 +20,11 @@ use std::{
 
 pub use fault::Fault;
 use keelstone_bench::usage::{cpu_time, disk_bytes, resident_bytes};
-use keelstone_chaos_bed::{constants::client_address, Bed, BedOptions, Host, Launch};
+use keelstone_chaos_bed::{Bed, BedOptions, Host, Launch, constants::client_address};
 use keelstone_chaos_cluster::{Timings, WholeTarget};
 use keelstone_chaos_store::{
-    target::{self, Target},
     EtcdClient,
+    target::{self, Target},
 };
 use kubernetes::Kubernetes;
 pub use process::Process;

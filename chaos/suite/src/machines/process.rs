@@ -2,9 +2,9 @@
 
 use std::{fs::File, path::Path, process::Stdio};
 
-use keelstone_chaos_bed::{constants::STOP_TIME_MAX, Host, Launch};
+use keelstone_chaos_bed::{Host, Launch, constants::STOP_TIME_MAX};
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use tokio::{

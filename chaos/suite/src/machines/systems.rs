@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::{
-    kubernetes::{program, Kubernetes},
     Layout,
+    kubernetes::{Kubernetes, program},
 };
 use crate::failure::Outcome;
 

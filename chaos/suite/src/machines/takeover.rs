@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use http::Method;
 use keelstone_chaos_cluster::revision;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     hedge::ApiClient,
-    lease::{self, host_of, SCHEDULER},
+    lease::{self, SCHEDULER, host_of},
     watch::Watch,
-    workload::{collection, is_bound, name_of, pod, replicas_of, PROBE},
+    workload::{PROBE, collection, is_bound, name_of, pod, replicas_of},
 };
 use crate::{
     failure::{Failure, Outcome},

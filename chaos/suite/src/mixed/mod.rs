@@ -22,11 +22,11 @@ use crate::{
     commands::{block_on, keelstone},
     failure::{Failure, Outcome},
     machines::{
+        Fault, Layout, Machines,
         kubernetes::program,
-        lease::{holder, LEASES},
+        lease::{LEASES, holder},
         takeover::Observer,
         workload::{all_replicas_bound, populate},
-        Fault, Layout, Machines,
     },
     report::Report,
 };

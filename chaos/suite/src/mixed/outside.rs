@@ -7,14 +7,14 @@ use std::{
 
 use nix::sys::signal::Signal;
 
-use super::{traffic::delete_one_replica, Kind, Mixed, TIMINGS};
+use super::{Kind, Mixed, TIMINGS, traffic::delete_one_replica};
 use crate::{
     failure::{Failure, Outcome},
     http_client::Connection,
     machines::{
+        BALANCER, Fault, Process,
         kubernetes::candidate,
-        workload::{all_replicas_bound, PROBE},
-        Fault, Process, BALANCER,
+        workload::{PROBE, all_replicas_bound},
     },
 };
 

@@ -15,8 +15,8 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::{Connection, Endpoint},
     machines::{
-        workload::{collection, create, deployment, deployments, name_of, pod, replicas_of, PROBE, REPLICAS},
         Machines,
+        workload::{PROBE, REPLICAS, collection, create, deployment, deployments, name_of, pod, replicas_of},
     },
     story::items,
     writer::Writer,
@@ -68,7 +68,9 @@ impl Traffic {
         }
         let written =
             self.writer.stop_and_verify(&machines.balancer).await.map_err(Failure::Broken)?.acknowledged.len();
-        Ok(format!("all {written} acknowledged writes are there; {replaced} pods were replaced, and never more than {REPLICAS} existed"))
+        Ok(format!(
+            "all {written} acknowledged writes are there; {replaced} pods were replaced, and never more than {REPLICAS} existed"
+        ))
     }
 
     /// Replays the store's history of pods up to a pod that marks its end; returns the number of replacements.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{items, Story};
+use super::{Story, items};
 use crate::{
     constants::SETTLE_MAX,
     failure::{Failure, Outcome},

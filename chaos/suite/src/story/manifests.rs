@@ -1,4 +1,4 @@
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     constants::IMAGE,
@@ -10,7 +10,9 @@ const PORT: u16 = 8080;
 
 /// A web server of busybox that says its pod's name, logs a line, and is ready when it answers.
 pub fn deployment(run: &str, replicas: u32) -> Value {
-    let script = format!("echo started as $HOSTNAME; mkdir -p /tmp/www; echo \"$HOSTNAME $GREETING\" > /tmp/www/index.html; exec /bin/busybox httpd -f -p {PORT} -h /tmp/www");
+    let script = format!(
+        "echo started as $HOSTNAME; mkdir -p /tmp/www; echo \"$HOSTNAME $GREETING\" > /tmp/www/index.html; exec /bin/busybox httpd -f -p {PORT} -h /tmp/www"
+    );
     let container = json!({
         "name": NAME,
         "image": IMAGE,

@@ -3,7 +3,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{manifests::NAME, Story};
+use super::{Story, manifests::NAME};
 use crate::{
     constants::{FAILOVER_MAX, POLL, SETTLE_MAX},
     failure::{Failure, Outcome},

@@ -21,7 +21,7 @@ use crate::{
     http_client::Endpoint,
     kubectl::{self, Kubectl, Said},
     machines::watch::Watch,
-    report::{eventually, Report},
+    report::{Report, eventually},
 };
 
 /// How much of the story is told.

@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::Value;
 
-use super::{condition, items, manifests::NAME, Story};
+use super::{Story, condition, items, manifests::NAME};
 use crate::{
     constants::SETTLE_MAX,
     failure::{Failure, Outcome},

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{manifests::NAME, Story};
+use super::{Story, manifests::NAME};
 use crate::{
     constants::{NO_QUORUM_ANSWER_MAX, SETTLE_MAX},
     failure::{Failure, Outcome},

@@ -1,4 +1,4 @@
-use super::{manifests::NAME, Story};
+use super::{Story, manifests::NAME};
 use crate::{
     failure::{Failure, Outcome},
     kubectl::Said,

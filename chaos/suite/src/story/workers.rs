@@ -1,10 +1,9 @@
 use std::time::{Duration, Instant};
 
 use super::{
-    condition, items,
+    Length, Story, condition, items,
     manifests::NAME,
-    pods::{ready_addresses, Pod},
-    Length, Story,
+    pods::{Pod, ready_addresses},
 };
 use crate::{
     constants::SETTLE_MAX,

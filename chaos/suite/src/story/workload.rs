@@ -1,6 +1,6 @@
 use super::{
-    manifests::{self, NAME},
     Length, Story,
+    manifests::{self, NAME},
 };
 use crate::failure::Outcome;
 

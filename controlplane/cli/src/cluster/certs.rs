@@ -6,14 +6,14 @@ use std::{
 use clap::{Args, Subcommand};
 use keelstone_env::Env;
 use keelstone_lifecycle::{
+    Role,
     layout::{ADMIN_KUBECONFIG, CONFIG_DIR},
     operations,
-    pki::{time_of, DAY_S},
+    pki::{DAY_S, time_of},
     record::Issued,
-    Role,
 };
 
-use super::{master_keys, Systemd};
+use super::{Systemd, master_keys};
 use crate::{
     commands::{credentials, duration},
     failure::Failure,

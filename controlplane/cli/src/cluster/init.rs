@@ -9,7 +9,7 @@ use keelstone_lifecycle::{
     plan::Ranges,
 };
 
-use super::{token::print_join_lines, MachineFlags};
+use super::{MachineFlags, token::print_join_lines};
 use crate::{commands::duration, failure::Failure, host, machines::NetworkFlags};
 
 const LIFETIME_S: std::ops::RangeInclusive<i64> = 15..=LIFETIME_S_MAX;

@@ -2,8 +2,8 @@ use std::{net::ToSocketAddrs, path::PathBuf};
 
 use clap::Args;
 use keelstone_lifecycle::{
+    JOIN_PORT, Role,
     operations::{self, JoinRequest},
-    Role, JOIN_PORT,
 };
 
 use super::MachineFlags;

@@ -15,7 +15,7 @@ use keelstone_client::Client;
 use keelstone_dns::{DnsConfig, Resolvers};
 use keelstone_env::Env;
 use keelstone_lifecycle::{kubeadm::objects::Networking, kubeconfig::Credentials};
-use keelstone_proxy::{policy, ProxyConfig};
+use keelstone_proxy::{ProxyConfig, policy};
 use tokio::time::sleep;
 
 use crate::{

@@ -1,7 +1,7 @@
 use clap::Args;
-use keelstone_lifecycle::{operations, record::Revoked, Role};
+use keelstone_lifecycle::{Role, operations, record::Revoked};
 
-use super::{master_keys, Systemd};
+use super::{Systemd, master_keys};
 use crate::failure::Failure;
 
 #[derive(Args)]

@@ -7,7 +7,7 @@ use keelstone_lifecycle::{
     record::store::Seal,
 };
 
-use super::{token::print_join_lines, MachineFlags};
+use super::{MachineFlags, token::print_join_lines};
 use crate::{
     commands::{
         backup::{self, S3Arguments},

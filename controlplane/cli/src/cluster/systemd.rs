@@ -12,13 +12,13 @@ use std::{
 use async_trait::async_trait;
 use keelstone_engine::Engine;
 use keelstone_env::{ClientTls, Env};
-use keelstone_lifecycle::{plan::API_PORT, record::Settings, Error, Host, Identity, Role};
+use keelstone_lifecycle::{Error, Host, Identity, Role, plan::API_PORT, record::Settings};
 
 use crate::{
     commands::{read, store::open_engine},
     config,
     failure::Failure,
-    host::{self, service::Service, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK},
+    host::{self, INGRESS_UNIT, POD_BRIDGE, POD_NETWORK, PODS_UNIT, service::Service},
     machines::files,
     preflight, skew,
 };

@@ -2,9 +2,9 @@ use std::time::Duration;
 
 use clap::Args;
 use keelstone_lifecycle::{
+    Role,
     master::MasterKeys,
     operations::{default_ttl, join_line, revoke_tokens},
-    Role,
 };
 
 use super::master_keys;

@@ -7,8 +7,8 @@ use std::{
 };
 
 use clap::{
-    builder::{PossibleValue, PossibleValuesParser},
     Args,
+    builder::{PossibleValue, PossibleValuesParser},
 };
 use keelstone_access::{
     admission::{EventLimits, OptionalPlugins},

@@ -2,25 +2,25 @@ use std::{
     collections::BTreeMap,
     net::IpAddr,
     path::{Path, PathBuf},
-    sync::{atomic::AtomicU64, Arc},
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Taint;
 use keelstone_agent::{
+    Agent, AgentClock, AgentConfig, Capacity, Logind, NodeOptions, Reserved, Settings, ShutdownSettings, Threshold,
     cgroups::Driver,
     runtime::{
+        HollowMachine, HollowRuntime, Runtime,
         cri::{CriOptions, CriRuntime},
         process::ProcessRuntime,
-        HollowMachine, HollowRuntime, Runtime,
     },
-    Agent, AgentClock, AgentConfig, Capacity, Logind, NodeOptions, Reserved, Settings, ShutdownSettings, Threshold,
 };
 use keelstone_client::ClusterPin;
 use keelstone_controllers::load_balancer::plan::ANNOUNCES;
 use keelstone_env::{Env, ServerTls};
-use keelstone_lifecycle::{kubeconfig::Credentials, worker::Member, Role};
+use keelstone_lifecycle::{Role, kubeconfig::Credentials, worker::Member};
 
 use super::{
     agent_member, asked_to_stop, credentials, heading,
@@ -354,7 +354,7 @@ async fn runtime(env: &Env, arguments: &AgentArguments) -> Result<Arc<dyn Runtim
                     "cgroupfs" => Driver::Cgroupfs,
                     "systemd" => Driver::Systemd,
                     other => {
-                        return Err(Failure::Usage(format!("--cgroup-driver {other}: expected cgroupfs or systemd")))
+                        return Err(Failure::Usage(format!("--cgroup-driver {other}: expected cgroupfs or systemd")));
                     }
                 },
             };

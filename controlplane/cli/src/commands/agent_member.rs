@@ -3,14 +3,14 @@
 use std::{path::Path, time::Duration};
 
 use keelstone_lifecycle::{
+    Role,
     config::{ClusterConfig, INGRESS},
     worker::Member,
-    Role,
 };
 
 use crate::{
     cluster::Systemd,
-    config::{cluster::Reader, Flags},
+    config::{Flags, cluster::Reader},
     skew,
 };
 

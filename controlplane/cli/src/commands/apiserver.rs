@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use clap::Args;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, KubeletTrust, OptionalPlugins, RunningApiServer};
 use keelstone_env::{ClientTls, TlsFiles};
-use keelstone_lifecycle::{pki::Pki, Error};
+use keelstone_lifecycle::{Error, pki::Pki};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
 use super::{

@@ -10,12 +10,12 @@ use clap::{Args, FromArgMatches};
 use keelstone_apiserver::machine_authorities;
 use keelstone_backup::archive::{RecorderOptions, Target};
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
-use keelstone_env::{lower_thread_priority, Env};
+use keelstone_env::{Env, lower_thread_priority};
 use keelstone_master::Master;
 use keelstone_offsite::{
-    constants::{TRIAL_INTERVAL, UPLOAD_INTERVAL},
     Authorities, CredentialSource, Key, Offsite, OffsiteOptions, Remote, S3Bucket, S3Options, S3Url, Scratch,
     TrialCheck,
+    constants::{TRIAL_INTERVAL, UPLOAD_INTERVAL},
 };
 use nix::sys::statvfs::statvfs;
 use tokio::task::JoinHandle;

@@ -2,7 +2,7 @@
 
 use keelstone_env::Env;
 use keelstone_experiment::ExperimentArguments;
-use tokio::signal::unix::{signal, SignalKind};
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::asked_to_stop;
 use crate::failure::Failure;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use keelstone_access::authn::StaticTokens;
-use keelstone_apiserver::{audit::Policy, Encryption};
+use keelstone_apiserver::{Encryption, audit::Policy};
 use keelstone_machinery::kubeconfig::Config;
 use keelstone_offsite::Key;
 use keelstone_operator_test::Spec;
@@ -45,9 +45,10 @@ const FILES: [(&str, Reader); 7] = [
         Config::parse(&text(path)?, Path::new("/")).map(shown)
     }),
     ("0123456789abcdef0123456789abcdef\n", |path| Key::parse(&text(path)?).map(|key| shown(key.id())).map_err(shown)),
-    ("operator:\n  command: [\"sleep\", \"9\"]\nsteps:\n- apply: {apiVersion: v1, kind: Secret, metadata: {name: a}}\n", |path| {
-        Spec::read(path).map(shown)
-    }),
+    (
+        "operator:\n  command: [\"sleep\", \"9\"]\nsteps:\n- apply: {apiVersion: v1, kind: Secret, metadata: {name: a}}\n",
+        |path| Spec::read(path).map(shown),
+    ),
 ];
 
 /// Each with the words that must be in a message if its result differs; none if it may not differ.

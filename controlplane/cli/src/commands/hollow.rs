@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::{Args, Parser};
 use keelstone_agent::{
+    Agent, AgentClock, AgentConfig, Capacity, Settings,
     constants::OBSERVE_EVERY_MS,
     runtime::{HollowMachine, HollowRuntime},
-    Agent, AgentClock, AgentConfig, Capacity, Settings,
 };
 use keelstone_client::Client;
 use keelstone_env::{Env, TlsFiles};

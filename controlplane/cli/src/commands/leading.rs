@@ -9,7 +9,7 @@ use clap::Args;
 use keelstone_client::{CancellationToken, LeaderConfig};
 use keelstone_controllers::{AccountKey, AuthorityFiles, ControllersConfig, KeyFiles};
 use keelstone_env::Env;
-use keelstone_runtime::{run_part, LeaderContext, Parts, SharedInformers};
+use keelstone_runtime::{LeaderContext, Parts, SharedInformers, run_part};
 use keelstone_scheduler::{Profile, SchedulerConfig};
 
 use super::{

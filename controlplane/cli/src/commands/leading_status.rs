@@ -3,7 +3,7 @@
 use http::StatusCode;
 use keelstone_env::Env;
 use keelstone_metrics::Scrape;
-use keelstone_proxy::http::{answer, Answer, Server};
+use keelstone_proxy::http::{Answer, Server, answer};
 use keelstone_runtime::Parts;
 
 use crate::failure::Failure;

@@ -36,7 +36,7 @@ mod tokens;
 use std::{future::Future, path::Path, time::Duration};
 
 use keelstone_access::admission::{AdmissionConfig, OptionalPlugins};
-use keelstone_apiserver::{perturb::Plan, Encryption};
+use keelstone_apiserver::{Encryption, perturb::Plan};
 use keelstone_env::Env;
 use keelstone_lifecycle::{kubeconfig::Credentials, pki::Pki};
 use keelstone_store_server::RunningStore;
@@ -130,7 +130,7 @@ pub async fn store_ended(store: &RunningStore) -> Result<(), Failure> {
 
 /// Waits for SIGTERM or SIGINT.
 pub async fn asked_to_stop() -> Result<(), Failure> {
-    use tokio::signal::unix::{signal, SignalKind};
+    use tokio::signal::unix::{SignalKind, signal};
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     tokio::select! {
         biased;

@@ -15,12 +15,12 @@ use k8s_openapi::api::core::v1::Pod;
 use keelstone_agent::{NetworkGate, PolicyCondition};
 use keelstone_client::{Client, Object};
 use keelstone_dns::{DnsConfig, Resolvers};
-use keelstone_env::{contained, Env};
+use keelstone_env::{Env, contained};
 use keelstone_lifecycle::kubeconfig::Credentials;
 use keelstone_proxy::{
+    IpNet, ProxyConfig,
     policy::{self, Cause, Gate, StartingPod},
     routes::{self, RoutesConfig},
-    IpNet, ProxyConfig,
 };
 
 use super::{agent::AgentArguments, dns::DnsEntries, kept_sockets::KeptSockets};
@@ -311,8 +311,8 @@ where
 #[cfg(test)]
 mod tests {
     use std::sync::{
-        atomic::{AtomicU32, Ordering},
         Arc,
+        atomic::{AtomicU32, Ordering},
     };
 
     use super::*;

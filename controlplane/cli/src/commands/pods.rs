@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args};
 use keelstone_agent::{
-    images::{CredentialProviders, Mirror},
     NodeOptions,
+    images::{CredentialProviders, Mirror},
 };
 use keelstone_env::Env;
 

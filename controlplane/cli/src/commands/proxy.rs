@@ -5,9 +5,8 @@ use std::{net::IpAddr, path::PathBuf};
 use clap::Args;
 use keelstone_env::Env;
 use keelstone_proxy::{
-    policy,
+    IpNet, NodePorts, PodTraffic, ProxyConfig, policy,
     routes::{self, RoutesConfig},
-    IpNet, NodePorts, PodTraffic, ProxyConfig,
 };
 
 use super::{asked_to_stop, credentials, node_services::pod_routes};

@@ -3,18 +3,18 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time
 use clap::Args;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
-use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
+use keelstone_controllers::{AccountKey, ControllersConfig, node_lifecycle::NodeLifecycleConfig};
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
 use keelstone_lifecycle::{
+    Role,
     master::{ConfigOptions, MasterKeys},
     pki::Pki,
     recovery::Trial,
-    Role,
 };
 use keelstone_local as up;
 use keelstone_master::{Election, Master, MasterConfig, MasterError, MasterOptions};
-use keelstone_store_server::{flags::election_timing, StoreConfig, StoreServer, Timing};
+use keelstone_store_server::{StoreConfig, StoreServer, Timing, flags::election_timing};
 
 use super::{
     access::AccessArguments,
@@ -33,7 +33,7 @@ use super::{
     tokens::TokenArguments,
 };
 use crate::{
-    config::{cluster::Reader, Flags},
+    config::{Flags, cluster::Reader},
     failure::Failure,
     skew,
     status::{monitor, settings},

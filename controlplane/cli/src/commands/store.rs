@@ -6,11 +6,11 @@ use std::{
 use clap::{Arg, Args, Command, Parser, Subcommand};
 use keelstone_engine::Engine;
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
-use keelstone_env::private;
 use keelstone_env::Env;
+use keelstone_env::private;
 use keelstone_store_server::{
-    flags::table::{Flag, Kind, GROUPS},
     InitialMember, StateFolder, StoreConfig,
+    flags::table::{Flag, GROUPS, Kind},
 };
 
 use super::store_tools::{self, StoreTool};

@@ -9,9 +9,8 @@ use std::{
 use async_trait::async_trait;
 use clap::{Args, Subcommand};
 use keelstone_operator_test::{
-    duration, first_test, investigate, report,
-    run::{execute, in_sandbox, ControlPlane},
-    Job, Kind, Outcome, Recording, Results, Runner, Search, Spec,
+    Job, Kind, Outcome, Recording, Results, Runner, Search, Spec, duration, first_test, investigate, report,
+    run::{ControlPlane, execute, in_sandbox},
 };
 use keelstone_status::shell_word;
 use tokio::io::{AsyncBufReadExt, BufReader};

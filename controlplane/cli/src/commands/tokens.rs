@@ -2,10 +2,10 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use clap::{builder::NonEmptyStringValueParser, ArgAction, Args};
+use clap::{ArgAction, Args, builder::NonEmptyStringValueParser};
 use keelstone_access::authn::TokenKeys;
 use keelstone_apiserver::ApiServerConfig;
-use keelstone_env::{follow_files, unusable_file, Env};
+use keelstone_env::{Env, follow_files, unusable_file};
 use keelstone_lifecycle::pki::Pki;
 use tokio::sync::watch;
 

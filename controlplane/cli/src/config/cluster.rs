@@ -8,12 +8,13 @@ use std::{
 use clap::{Arg, ArgAction, Args, Command};
 use keelstone_env::Env;
 use keelstone_lifecycle::{
-    config::{minor_release, ClusterConfig, Section, FINALIZE_UPGRADE, INGRESS, KEYS},
+    Role,
+    config::{ClusterConfig, FINALIZE_UPGRADE, INGRESS, KEYS, Section, minor_release},
     master::{ConfigReader, MasterKeys},
-    worker, Role,
+    worker,
 };
 
-use super::{one_line, settings::Settings, Flags};
+use super::{Flags, one_line, settings::Settings};
 use crate::{
     commands::{
         agent::{self, AgentArguments},

@@ -19,8 +19,8 @@ use std::{
 
 use clap::{Args, CommandFactory};
 use keelstone_lifecycle::{
-    config::{Section, FILE_BYTES_MAX},
     Role,
+    config::{FILE_BYTES_MAX, Section},
 };
 
 use self::settings::{Setting, Settings};

@@ -2,13 +2,12 @@
 
 use std::{any::TypeId, path::Path};
 
-use clap::{error::ErrorKind, Arg, ArgAction, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command, CommandFactory, error::ErrorKind};
 use keelstone_lifecycle::config::Section;
 
 use super::{
-    cluster, one_line,
+    COMMANDS, cluster, one_line,
     yaml::{self, Entry, Value},
-    COMMANDS,
 };
 use crate::arguments::Arguments;
 

@@ -58,15 +58,16 @@ agent:
     );
     assert_eq!(flags("ingress", file), "");
     let words = expand("server", "--config FILE", file).0.words;
-    assert!(crate::arguments::Arguments::try_parse_from([vec!["keelstone".into(), "server".into()], words].concat())
-        .is_ok());
+    assert!(
+        crate::arguments::Arguments::try_parse_from([vec!["keelstone".into(), "server".into()], words].concat())
+            .is_ok()
+    );
 }
 
 #[test]
 fn the_file_replaces_flags_before_it_and_flags_after_it_replace_the_file() {
     let file = "agent: {port: 2, max-pods: 2, node-labels: [b=2], service-cidr: [], pod-routes: false, system-reserved: cpu=2}";
-    let line =
-        "--port 1 --max-pods=1 --node-labels a=1 --service-cidr 10.1.0.0/16 --pod-routes --cluster-dns 10.0.0.1 \
+    let line = "--port 1 --max-pods=1 --node-labels a=1 --service-cidr 10.1.0.0/16 --pod-routes --cluster-dns 10.0.0.1 \
                 --config=FILE --max-pods 3 --kube-reserved cpu=3 --cluster-dns 10.0.0.3";
     let mut flags = expand("agent", line, file).0;
     flags.words.retain(|word| name(word) != Some("config"));

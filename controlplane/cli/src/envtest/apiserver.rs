@@ -8,7 +8,7 @@ use std::{
 use clap::{ArgAction, Parser};
 use keelstone_env::ServerTls;
 
-use super::{cluster, APISERVER};
+use super::{APISERVER, cluster};
 use crate::{
     commands::{apiserver::CommonArguments, asked_to_stop, perturbation, read},
     failure::Failure,

@@ -8,7 +8,7 @@ use keelstone_apiserver::RunningApiServer;
 use keelstone_client::{CancellationToken, Client, InProcess, LeaderConfig};
 use keelstone_controllers::{AccountKey, ControllersConfig};
 use keelstone_env::Env;
-use keelstone_runtime::{run_part, Parts};
+use keelstone_runtime::{Parts, run_part};
 use keelstone_scheduler::SchedulerConfig;
 
 use crate::{commands::hollow::HollowNodes, failure::Failure};

@@ -8,10 +8,10 @@ use std::{
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::{ClientTls, Env, ServerTls};
 use keelstone_store_server::{
-    flags::{self, Command, FlagsError, LogSettings, MoreSettings, Settings, TlsFiles},
     DataOwner, PeerTls, StoreServer,
+    flags::{self, Command, FlagsError, LogSettings, MoreSettings, Settings, TlsFiles},
 };
-use tracing_subscriber::{fmt::writer::BoxMakeWriter, EnvFilter};
+use tracing_subscriber::{EnvFilter, fmt::writer::BoxMakeWriter};
 
 use super::{notify, self_signed, unix_sockets, wal_dir, zap::ZapLines};
 use crate::{

@@ -4,7 +4,7 @@ use std::{fs, io, os::unix::fs::FileTypeExt, path::Path, sync::Arc};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Env, Listener, Net};
-use keelstone_store_server::{flags::UNIX_PREFIX, StoreConfig};
+use keelstone_store_server::{StoreConfig, flags::UNIX_PREFIX};
 use tokio::net::{UnixListener, UnixStream};
 
 /// `env` with listeners on sockets. A member that serves its peers on a socket calls them on sockets too.

@@ -4,9 +4,9 @@ use std::io::{ErrorKind, IsTerminal};
 
 use clap::{Args, ValueEnum};
 use keelstone_history::{Action, Change};
-use keelstone_undo::{show, ChangeQuery};
+use keelstone_undo::{ChangeQuery, show};
 
-use super::{kind_and_name, print, view, Common, Session};
+use super::{Common, Session, kind_and_name, print, view};
 use crate::failure::Failure;
 
 /// Without a named object, the whole history would be a very long list.

@@ -7,10 +7,10 @@ mod view;
 use std::sync::Arc;
 
 use clap::Args;
-use jiff::{tz::TimeZone, Timestamp};
+use jiff::{Timestamp, tz::TimeZone};
 use keelstone_client::Transport;
 use keelstone_env::Env;
-use keelstone_undo::{parse_time, show, Cluster};
+use keelstone_undo::{Cluster, parse_time, show};
 
 use crate::{failure::Failure, kubeconfig::KubeconfigArguments, status::servers::Servers};
 

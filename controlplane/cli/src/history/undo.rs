@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use keelstone_undo::{show, Options, Plan, Progress, Target};
-use tokio::time::{sleep, Instant};
+use keelstone_undo::{Options, Plan, Progress, Target, show};
+use tokio::time::{Instant, sleep};
 
-use super::{kind_and_name, print, Common, Session};
+use super::{Common, Session, kind_and_name, print};
 use crate::{
     commands::duration,
-    failure::{confirm, Failure},
+    failure::{Failure, confirm},
 };
 
 /// The exit code if all writes have succeeded, but something could not be restored.

@@ -2,11 +2,11 @@
 
 use std::os::unix::process::ExitStatusExt;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_env::{private::with_usual_umask, Env, ServerTls};
-use keelstone_undo::{serve_view, show, Error};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use keelstone_env::{Env, ServerTls, private::with_usual_umask};
+use keelstone_undo::{Error, serve_view, show};
 use serde_json::json;
-use tokio::signal::unix::{signal, SignalKind};
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::Session;
 use crate::failure::Failure;

@@ -8,7 +8,7 @@ use std::{
 
 use keelstone_programs::bundle;
 
-use super::{systemctl, RUNTIME_UNIT, UNIT_DIR, UNIT_DIRS};
+use super::{RUNTIME_UNIT, UNIT_DIR, UNIT_DIRS, systemctl};
 use crate::{failure::Failure, preflight::put};
 
 /// Not `config.toml`, which belongs to the distribution's package.

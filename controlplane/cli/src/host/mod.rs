@@ -15,12 +15,12 @@ use std::{
 };
 
 use keelstone_agent::{
+    Runtime, RuntimeError,
     cgroups::Driver,
     runtime::{
-        cri::{CriOptions, CriRuntime},
         SandboxState,
+        cri::{CriOptions, CriRuntime},
     },
-    Runtime, RuntimeError,
 };
 use keelstone_env::Env;
 pub use keelstone_lifecycle::layout::{AGENT_UNIT, BACKUP_DIR, CONFIG_DIR, DATA_DIR, DOWNLOAD_DIR, SERVER_UNIT};

@@ -9,11 +9,11 @@ use std::{
 use keelstone_agent::cgroups::{Driver, Qos};
 use keelstone_env::eventually_blocking;
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 
-use super::{installed, names_in, require_root, service::Service, AGENT_UNIT};
+use super::{AGENT_UNIT, installed, names_in, require_root, service::Service};
 use crate::failure::Failure;
 
 const CGROUPS: &str = "/sys/fs/cgroup";

@@ -1,14 +1,14 @@
 //! Pure: decrypts the values that kube-apiserver has encrypted, which begin with `k8s:enc:PROVIDER:v1:KEY:`.
 
 use aes::{
-    cipher::{block_padding::Pkcs7, BlockModeDecrypt, KeyInit, KeyIvInit},
     Aes128, Aes192, Aes256,
+    cipher::{BlockModeDecrypt, KeyInit, KeyIvInit, block_padding::Pkcs7},
 };
 use aes_gcm::{
-    aead::{array::typenum::Unsigned, consts::U12, Aead, Payload},
     AesGcm,
+    aead::{Aead, Payload, array::typenum::Unsigned, consts::U12},
 };
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use crypto_secretbox::XSalsa20Poly1305;
 use keelstone_machinery::codec;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Pure: kube-apiserver stores CustomResourceDefinitions in the form of v1beta1, which it no longer serves.
 
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 pub const STORED_VERSION: &str = "apiextensions.k8s.io/v1beta1";
 

@@ -17,11 +17,11 @@ use std::{
 use clap::Args;
 use keelstone_access::authn::TokenKeys;
 use keelstone_apiserver::Encryption;
-use keelstone_env::{private, Env};
+use keelstone_env::{Env, private};
 use keelstone_lifecycle::{
     encryption,
     layout::ENCRYPTION,
-    pki::{subjects, Pki},
+    pki::{Pki, subjects},
     plan::{Imported, Machine},
 };
 

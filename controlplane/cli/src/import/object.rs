@@ -9,7 +9,7 @@ use keelstone_machinery::{
     meta,
 };
 use keelstone_registry::Resource;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{decrypt::Keys, definition};
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 use keelstone_apiserver::Encryption;
 use keelstone_backup::{
     archive::MvccSource,
-    etcd::{save, About, EtcdFile},
+    etcd::{About, EtcdFile, save},
 };
 use keelstone_env::Env;
 use keelstone_etcd_api::mvccpb::KeyValue;

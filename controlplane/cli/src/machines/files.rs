@@ -3,16 +3,16 @@
 use ipnet::IpNet;
 use keelstone_access::authz::removed;
 use keelstone_lifecycle::{
-    layout::{ENCRYPTION, KUBELET_CA},
-    plan::{Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT},
-    record::Settings,
     Role,
+    layout::{ENCRYPTION, KUBELET_CA},
+    plan::{API_PORT, Machine, Plan, STORE_CLIENT_PORT, STORE_PEER_PORT, Worker},
+    record::Settings,
 };
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::{
     config,
-    host::{AGENT_UNIT, BACKUP_DIR, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, SERVER_UNIT},
+    host::{AGENT_UNIT, BACKUP_DIR, INGRESS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, PODS_UNIT, SERVER_UNIT},
 };
 
 /// The units as the package has them, without the flags of a machine.
@@ -173,7 +173,9 @@ pub fn store_member<'a>(masters: impl Iterator<Item = &'a Machine>, pki: &str) -
 /// The arguments by which a first master of an imported cluster gets its data.
 pub fn restore_snapshot(plan: &Plan, master: &Machine) -> String {
     let (name, members) = (&master.name, initial_cluster(plan, master));
-    format!("store snapshot restore {SNAPSHOT} --for-server --data-dir {MASTER_DATA} --name {name} --initial-cluster {members}")
+    format!(
+        "store snapshot restore {SNAPSHOT} --for-server --data-dir {MASTER_DATA} --name {name} --initial-cluster {members}"
+    )
 }
 
 /// The script that installs a machine. The new program judges the machine before it replaces the one that runs.

@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 use clap::Args;
 use keelstone_lifecycle::{
-    offline::{Kit, KIT},
-    operations::{installed_kit, prepare_install, Installation},
     Role,
+    offline::{KIT, Kit},
+    operations::{Installation, installed_kit, prepare_install},
 };
 
 use super::files::{self, SNAPSHOT};
@@ -14,7 +14,7 @@ use crate::{
     cluster::Systemd,
     commands::read,
     failure::Failure,
-    host::{self, unless_missing, AGENT_UNIT, POD_NETWORK},
+    host::{self, AGENT_UNIT, POD_NETWORK, unless_missing},
     preflight,
 };
 

@@ -15,24 +15,24 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use keelstone_env::{private, Env};
+use keelstone_env::{Env, private};
 use keelstone_lifecycle::{
+    Role,
     kubeconfig::Kubeconfig,
     layout::RECOVERY_KEY,
-    offline::{Directory, Kit, KIT},
+    offline::{Directory, KIT, Kit},
     pki::{
-        subjects::{ingress_file, services_file},
         Pki, PkiError,
+        subjects::{ingress_file, services_file},
     },
     plan::{self, Change, Imported, Machine, Plan, PlanRequest},
-    Role,
 };
 use keelstone_proxy::IpNet;
 
 pub use self::files::SNAPSHOT;
 use crate::{
     failure::Failure,
-    host::{unless_missing, INGRESS_UNIT},
+    host::{INGRESS_UNIT, unless_missing},
 };
 
 #[derive(Args)]

@@ -1,12 +1,12 @@
 //! Pure: the commands that the user types after a call, in an order that keeps the quorum.
 
 use keelstone_lifecycle::{
+    JOIN_PORT,
     layout::RECOVERY_KEY,
     plan::{Change, Leaving, Machine},
-    JOIN_PORT,
 };
 
-use super::files::{store_member, REMOVED_WORKERS};
+use super::files::{REMOVED_WORKERS, store_member};
 use crate::host::{AGENT_UNIT, INGRESS_UNIT, SERVER_UNIT};
 
 /// For the first call on a directory of 0.2.0 or earlier.

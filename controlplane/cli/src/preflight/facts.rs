@@ -11,12 +11,11 @@ use keelstone_env::{ClientTls, Env};
 use keelstone_lifecycle::kubeconfig::Credentials;
 use keelstone_probe as probe;
 use keelstone_programs::run;
-use time::{format_description::well_known::Rfc3339, OffsetDateTime};
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
-    archives,
-    judge::{self, Facts, Listener, RuntimeFacts, CNI_PLUGIN_DIRS},
-    Options,
+    Options, archives,
+    judge::{self, CNI_PLUGIN_DIRS, Facts, Listener, RuntimeFacts},
 };
 use crate::host::{self, network, service::Service};
 

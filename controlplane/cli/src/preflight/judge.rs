@@ -13,10 +13,9 @@ use ipnet::IpNet;
 use keelstone_controllers::load_balancer::Range;
 
 use crate::host::{
-    containerd,
+    CNI_CONFIG_DIR, CONFIG_DIR, POD_NETWORK, containerd,
     network::{Chain, Route},
     service::Service,
-    CNI_CONFIG_DIR, CONFIG_DIR, POD_NETWORK,
 };
 
 /// The variable by which the agent's unit takes what `--fix` has found.

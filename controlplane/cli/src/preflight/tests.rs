@@ -164,8 +164,10 @@ fn the_agent_follows_containerd_unless_its_administrator_has_chosen() {
     };
     assert_eq!(verdict("", other).mends, [Mend::CgroupDriver("systemd"), Mend::PodNetwork("/elsewhere".into())]);
     assert_eq!(said("--cgroup-driver systemd", other), "");
-    assert!(said("--cgroup-driver cgroupfs", other)
-        .starts_with("error [cgroups]: containerd uses the cgroup driver systemd"));
+    assert!(
+        said("--cgroup-driver cgroupfs", other)
+            .starts_with("error [cgroups]: containerd uses the cgroup driver systemd")
+    );
 }
 
 #[test]

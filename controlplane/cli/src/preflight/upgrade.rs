@@ -8,22 +8,22 @@ use std::{
 use k8s_openapi::api::core::v1::Node;
 use keelstone_client::{Client, ListOptions, Object, TcpOptions};
 use keelstone_env::{ClientTls, Env};
-use keelstone_lifecycle::{kubeconfig::Credentials, master::MasterKeys, pki::Pki, Role};
+use keelstone_lifecycle::{Role, kubeconfig::Credentials, master::MasterKeys, pki::Pki};
 use keelstone_probe as probe;
 use keelstone_store_server::MemberAdmin;
 use tokio::time::timeout;
 
 use super::{
-    judge::{Check, Finding, Severity},
     Options,
+    judge::{Check, Finding, Severity},
 };
 use crate::{
     commands::credentials,
     failure::Failure,
     host::service::Service,
     skew::{
-        rules::{workers_left_behind, Release},
         Machine,
+        rules::{Release, workers_left_behind},
     },
 };
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use keelstone_programs::run;
-use nix::mount::{mount, umount2, MntFlags, MsFlags};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use serde::Deserialize;
 
 use crate::{failure::Failure, host};

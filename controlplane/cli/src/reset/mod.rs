@@ -14,12 +14,12 @@ use std::{
 };
 
 use clap::Args;
-use keelstone_agent::{containerd, Runtime};
+use keelstone_agent::{Runtime, containerd};
 use keelstone_lifecycle::layout::{REPLACED_DIR, RESTORE_DIR};
 
 use crate::{
     failure::Failure,
-    host::{self, pods, service::Service, AGENT_UNIT, INGRESS_UNIT, KUBEADM_UNIT, PODS_UNIT, SERVER_UNIT},
+    host::{self, AGENT_UNIT, INGRESS_UNIT, KUBEADM_UNIT, PODS_UNIT, SERVER_UNIT, pods, service::Service},
 };
 
 /// In the order in which they are stopped.

@@ -12,7 +12,7 @@ use crate::{
     failure::Failure,
     host::{
         self,
-        network::{listed, routes, text, INTERFACES, TABLES},
+        network::{INTERFACES, TABLES, listed, routes, text},
         service::Service,
     },
 };

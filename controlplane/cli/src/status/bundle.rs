@@ -10,10 +10,10 @@ use std::{
 };
 
 use clap::Args;
-use flate2::{write::GzEncoder, Compression};
+use flate2::{Compression, write::GzEncoder};
 use keelstone_env::Env;
 use keelstone_local as up;
-use keelstone_monitor::{ask, Server, NODES_PATH, TABLE};
+use keelstone_monitor::{NODES_PATH, Server, TABLE, ask};
 use regex::Regex;
 use tokio::time::Instant;
 

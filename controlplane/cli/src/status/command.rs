@@ -8,7 +8,7 @@ use std::{
 
 use clap::{Args, ValueEnum};
 use keelstone_local as up;
-use keelstone_monitor::{ask, Server};
+use keelstone_monitor::{Server, ask};
 use keelstone_status::{ClusterStatus, Health};
 use serde_json::json;
 use tokio::time::{sleep, timeout};

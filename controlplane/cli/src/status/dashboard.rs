@@ -8,8 +8,8 @@ use http::Response;
 use keelstone_client::Body;
 use keelstone_dashboard::{Cluster, Dashboard};
 use keelstone_env::Env;
-use keelstone_monitor::{best_view, Server};
-use serde_json::{json, Value};
+use keelstone_monitor::{Server, best_view};
+use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::servers::Servers;

@@ -12,7 +12,7 @@ mod ports;
 use std::{path::Path, process::Command, time::Duration};
 
 use etcdctl::Ctl;
-use member::{etcd, Member};
+use member::{Member, etcd};
 use nix::sys::signal::Signal;
 use ports::free_ports;
 use tempfile::TempDir;

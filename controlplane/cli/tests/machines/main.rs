@@ -12,8 +12,8 @@ mod virtual_ip;
 
 use std::process::Command;
 
-use common::{eventually, ok, KEELSTONE};
-use serde_json::{json, Value};
+use common::{KEELSTONE, eventually, ok};
+use serde_json::{Value, json};
 use site::Site;
 
 const MACHINES: [(&str, &str); 5] =

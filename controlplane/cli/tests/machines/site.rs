@@ -10,7 +10,7 @@ use std::{
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::common::{eventually, Running, KEELSTONE};
+use crate::common::{KEELSTONE, Running, eventually};
 
 /// Gives a machine its own files and installs it as a user would.
 const BOOT: &str = include_str!("boot");

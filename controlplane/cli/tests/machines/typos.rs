@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use tempfile::TempDir;
 
-use crate::common::{free_address, ok, run, KEELSTONE};
+use crate::common::{KEELSTONE, free_address, ok, run};
 
 fn refusal(arguments: &[&str]) -> String {
     let output = run(arguments);

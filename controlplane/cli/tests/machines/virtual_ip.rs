@@ -7,10 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use nix::sys::signal::{kill, Signal};
+use nix::sys::signal::{Signal, kill};
 
 use crate::{
-    common::{eventually, ok, Running, TIME_MAX},
+    common::{Running, TIME_MAX, eventually, ok},
     site::Site,
 };
 

@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::json;
 
 use crate::{
-    common::{eventually, Running},
-    masters::{words, Cluster},
+    common::{Running, eventually},
+    masters::{Cluster, words},
 };
 
 const APPS: &str = "/apis/apps/v1/namespaces/default";

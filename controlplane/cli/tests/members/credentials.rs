@@ -9,13 +9,13 @@ use std::{
 };
 
 use base64::{
-    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
     Engine,
+    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::{eventually, free_address, ok, run, Running};
+use crate::common::{Running, eventually, free_address, ok, run};
 
 const DEFAULT: &str = "/api/v1/namespaces/default";
 const FIRST_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";

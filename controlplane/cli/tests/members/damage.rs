@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, ok, Running},
+    common::{Running, eventually, ok},
     site::MemberSite,
 };
 

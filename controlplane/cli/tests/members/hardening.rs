@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, path::PathBuf};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, fails, ok, Running},
+    common::{Running, eventually, fails, ok},
     curl::{as_bearer, as_client, curl, post},
-    masters::{words, Cluster},
+    masters::{Cluster, words},
 };
 
 const GUIDE: &str = include_str!("../../../../docs/guides/hardening.md");

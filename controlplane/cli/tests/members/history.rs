@@ -15,14 +15,14 @@ use keelstone_env::{ClientTls, Env};
 use keelstone_etcd_api::pb;
 use keelstone_machinery::gvk::GroupResource;
 use keelstone_store_client::EtcdKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{runtime::Runtime, task::JoinSet};
 
 use crate::{
     common::KEELSTONE,
-    load::{print_latencies, store, LATENCIES_HEAD},
-    masters::{Cluster, CONFIG_MAPS},
+    load::{LATENCIES_HEAD, print_latencies, store},
+    masters::{CONFIG_MAPS, Cluster},
 };
 
 const OBJECTS_PER_NAMESPACE: usize = 1_000;
@@ -119,7 +119,9 @@ fn speed_of_history_and_undo() {
             }
         }
     };
-    println!("\nOne master with {objects} objects and {revisions} revisions, and 200 API writes a second.\n\n{LATENCIES_HEAD}");
+    println!(
+        "\nOne master with {objects} objects and {revisions} revisions, and 200 API writes a second.\n\n{LATENCIES_HEAD}"
+    );
     let mut times = Vec::new();
     for (what, line) in [
         ("an object's history", format!("{program} history configmap/c7 -n n1")),

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, ok, Running},
+    common::{Running, eventually, ok},
     site::MemberSite,
 };
 
@@ -105,9 +105,9 @@ fn another_members_folder_is_refused() {
     assert!(m2.refused(&three.flags("existing")).contains("holds the data of m1, not of m2"));
     let _first = m1.start(&three.flags("new"));
     let own = format!("m4={}", clone.peer);
-    assert!(clone
-        .refused(&["--initial-cluster", &own])
-        .contains("is a copy of the data directory of the member that runs"));
+    assert!(
+        clone.refused(&["--initial-cluster", &own]).contains("is a copy of the data directory of the member that runs")
+    );
 }
 
 #[test]

@@ -5,13 +5,13 @@ use std::{
     process::{Command, Stdio},
 };
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use serde_json::{json, Value};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
 
 use crate::{
-    common::{eventually, free_address, Running},
+    common::{Running, eventually, free_address},
     curl::{as_bearer, as_client, curl, post},
-    masters::{words, Cluster},
+    masters::{Cluster, words},
     site::MemberSite,
 };
 

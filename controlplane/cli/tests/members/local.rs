@@ -9,7 +9,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use crate::common::{free_address, KEELSTONE};
+use crate::common::{KEELSTONE, free_address};
 
 /// A user with a home directory. The cluster is in `my cluster` below it.
 struct Home(TempDir);

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use crate::{
-    common::{eventually, fails, free_address, ok, refuses, run, Running},
+    common::{Running, eventually, fails, free_address, ok, refuses, run},
     etcdctl::Ctl,
 };
 

@@ -6,14 +6,14 @@ use keelstone_backup::archive::Target;
 use keelstone_engine::MemEngine;
 use keelstone_env::Env;
 use keelstone_lifecycle::{
-    master::MasterKeys,
-    pki::{Pki, DAY_S},
-    recovery::Trial,
     Identity,
+    master::MasterKeys,
+    pki::{DAY_S, Pki},
+    recovery::Trial,
 };
 use keelstone_offsite::TrialCheck;
 use keelstone_store_server::Restore;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{

@@ -4,13 +4,13 @@ use std::{
     error::Error,
     fs,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
 
-use http::{header, Request};
+use http::{Request, header};
 use http_body_util::{BodyExt, Full};
 use hyper::{
     body::Bytes,
@@ -20,16 +20,16 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use keelstone_client::{TcpOptions, TcpTransport, Transport};
 use keelstone_env::{BoxedIo, ClientTls, Env, TlsConnector};
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use crate::{
     common::eventually,
-    masters::{start, Cluster, CONFIG_MAPS},
+    masters::{CONFIG_MAPS, Cluster, start},
 };
 
 /// A master that drains waits for the next request of each HTTP/1.1 client, so these come sooner than it gives up.

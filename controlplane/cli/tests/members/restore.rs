@@ -5,8 +5,8 @@ use std::fs;
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, ok, refuses, run, Running},
-    masters::{replace_value, words, Cluster},
+    common::{Running, eventually, ok, refuses, run},
+    masters::{Cluster, replace_value, words},
 };
 
 const NAMES: [&str; 3] = ["m1", "m2", "m3"];

@@ -11,12 +11,12 @@ use std::{
 };
 
 use nix::unistd::geteuid;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, KEELSTONE},
-    masters::{Cluster, CONFIG_MAPS},
+    common::{KEELSTONE, eventually},
+    masters::{CONFIG_MAPS, Cluster},
 };
 
 const NOBODY: u32 = 65_534;

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::common::{free_address, refuses, run, Running};
+use crate::common::{Running, free_address, refuses, run};
 
 /// Where a member lives.
 pub struct MemberSite {

@@ -7,14 +7,14 @@ use std::{
 };
 
 use nix::{
-    mount::{mount, umount2, MntFlags, MsFlags},
-    sched::{unshare, CloneFlags},
+    mount::{MntFlags, MsFlags, mount, umount2},
+    sched::{CloneFlags, unshare},
     sys::signal::Signal,
 };
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, Running},
+    common::{Running, eventually},
     site::MemberSite,
 };
 

@@ -2,12 +2,12 @@
 
 use std::{fs, process::Command};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, ok, run, Running, KEELSTONE},
-    masters::{words, Cluster, CONFIG_MAPS},
+    common::{KEELSTONE, Running, eventually, ok, run},
+    masters::{CONFIG_MAPS, Cluster, words},
 };
 
 const NAMES: [&str; 3] = ["m1", "m2", "m3"];
@@ -69,9 +69,9 @@ fn a_lost_master_and_a_lost_quorum_are_told_with_the_next_command() {
         now.0 == 3 && now.1["spareFailures"] == 0
     });
     assert!(now.1["problems"][0]["advice"].as_str().unwrap().starts_with("`keelstone up --dir "), "{now:?}");
-    assert!(cluster
-        .ask(left, "GET", "/api/v1/componentstatuses", "")
-        .contains(&format!("{} does not answer", NAMES[lost])));
+    assert!(
+        cluster.ask(left, "GET", "/api/v1/componentstatuses", "").contains(&format!("{} does not answer", NAMES[lost]))
+    );
     let told = |reason: &str| events(&cluster, left).contains(&format!("{reason} apiserver-{}", NAMES[lost]));
     eventually("the loss is an event", || told("MasterLost"));
 

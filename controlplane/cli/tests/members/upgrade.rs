@@ -4,7 +4,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, run, Running},
+    common::{Running, eventually, run},
     site::MemberSite,
 };
 

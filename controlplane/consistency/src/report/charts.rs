@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::scale::{drawing, legend, mark, Time, TOP};
+use super::scale::{TOP, Time, drawing, legend, mark};
 use crate::{
     figures::FaultFigures,
     line::{Class, Line},

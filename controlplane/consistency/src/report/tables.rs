@@ -1,6 +1,6 @@
 //! Tables.
 
-use super::{escape, section, Extra};
+use super::{Extra, escape, section};
 use crate::{
     figures::{FaultFigures, Summary},
     line::{Line, SUITE},
@@ -59,7 +59,9 @@ pub fn faults(faults: &[FaultFigures]) -> String {
         );
     }
     let heads = "<th class=\"number\">from</th><th class=\"number\">to</th><th>what</th>";
-    format!("<table><tr>{heads}<th class=\"number\">without writes</th><th class=\"number\">recovery</th></tr>{rows}</table>")
+    format!(
+        "<table><tr>{heads}<th class=\"number\">without writes</th><th class=\"number\">recovery</th></tr>{rows}</table>"
+    )
 }
 
 /// The first column is text, the others are numbers.

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     escape,
-    scale::{drawing, legend, Time},
+    scale::{Time, drawing, legend},
     section,
 };
 use crate::{

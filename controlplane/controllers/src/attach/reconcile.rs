@@ -10,22 +10,22 @@ use k8s_openapi::api::{
     storage::v1::{CSIDriver, VolumeAttachment},
 };
 use keelstone_client::{
-    object_key, Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Patch, PatchOptions, Store,
+    Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Patch, PatchOptions, Store, object_key,
 };
 use keelstone_plugin_api::volume;
 use keelstone_runtime::{
+    Action, Controller, ReconcileError, Reconciler, SharedInformers,
     claims::{is_bound, of_pod, volume_of},
     constants::CATCH_UP_RETRY_MS,
-    Action, Controller, ReconcileError, Reconciler, SharedInformers,
 };
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::plan::{plan, Attachment, Step};
+use super::plan::{Attachment, Step, plan};
 use crate::{
     common::{clock, pods},
     constants::{CONTROLLER_WORKERS, SILENT_NODE_KEEPS_S},
-    node_lifecycle::plan::{ready, Ready},
+    node_lifecycle::plan::{Ready, ready},
     pod_gc::plan::OUT_OF_SERVICE,
 };
 

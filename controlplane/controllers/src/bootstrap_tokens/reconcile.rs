@@ -8,7 +8,7 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 use serde_json::json;
 
 use super::plan::signed;
-use crate::{common::clock, Selection};
+use crate::{Selection, common::clock};
 
 /// The key for the signatures; all other keys name tokens.
 const CLUSTER_INFO: &str = "kube-public/cluster-info";

@@ -37,11 +37,7 @@ impl AnchorPublisher {
         let queue = keelstone_runtime::WorkQueue::new(&env);
         queue.add(key.clone());
         Some(controller.queue(queue).watch_mapped(&bundles, move |bundle: &ClusterTrustBundle| {
-            if is_ours(bundle) {
-                vec![key.clone()]
-            } else {
-                Vec::new()
-            }
+            if is_ours(bundle) { vec![key.clone()] } else { Vec::new() }
         }))
     }
 }

@@ -5,7 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
-use keelstone_pki::{certificates_lossy, Request};
+use keelstone_pki::{Request, certificates_lossy};
 
 use super::rules;
 use crate::{
@@ -86,8 +86,8 @@ fn rest(
 #[cfg(test)]
 mod tests {
     use k8s_openapi::{
-        api::certificates::v1::{CertificateSigningRequestSpec, CertificateSigningRequestStatus},
         ByteString,
+        api::certificates::v1::{CertificateSigningRequestSpec, CertificateSigningRequestStatus},
     };
 
     use super::*;

@@ -2,23 +2,23 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::{
+    ByteString,
     api::{
         authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec},
         certificates::v1::{
             CertificateSigningRequest, CertificateSigningRequestCondition, CertificateSigningRequestStatus,
         },
     },
-    ByteString,
 };
 use keelstone_client::{Client, ClientError, ClientResult, DeleteOptions, Object, Store};
 use keelstone_pki::{Authority, Request};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 
 use super::{
-    plan::{plan, Step},
+    plan::{Step, plan},
     sign::sign,
 };
-use crate::{common::clock, constants::REQUEST_DECIDED_S, Selection};
+use crate::{Selection, common::clock, constants::REQUEST_DECIDED_S};
 
 const GROUP: &str = "certificates.k8s.io";
 

@@ -1,7 +1,7 @@
 use keelstone_env::Env;
 use keelstone_pki::{Authority, AuthorityError, Request, Terms};
 
-use crate::constants::{CERTIFICATE_BACKDATED_S, CERTIFICATE_SHORT_S, CERTIFICATE_S_MAX, CERTIFICATE_S_MIN};
+use crate::constants::{CERTIFICATE_BACKDATED_S, CERTIFICATE_S_MAX, CERTIFICATE_S_MIN, CERTIFICATE_SHORT_S};
 
 /// Signs a request for as long as it asks for, within bounds.
 ///

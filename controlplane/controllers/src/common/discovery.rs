@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use http::Method;
 use k8s_openapi::api::autoscaling::v1::Scale;
 use keelstone_client::{Client, ClientResult, DynamicApi, Query};

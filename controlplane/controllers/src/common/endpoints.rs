@@ -144,7 +144,7 @@ pub fn serves(pod: &Pod) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json, Value};
+    use serde_json::{Value, from_value, json};
 
     use super::*;
 

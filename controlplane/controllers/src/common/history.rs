@@ -5,14 +5,14 @@ use std::{
 };
 
 use k8s_openapi::{
+    Resource,
     api::{apps::v1::ControllerRevision, core::v1::PodTemplateSpec},
     apimachinery::pkg::{apis::meta::v1::ObjectMeta, runtime::RawExtension},
-    Resource,
 };
 use keelstone_client::{Client, ClientResult, DeleteOptions, Index, Object, Store};
 use keelstone_machinery::{names::suffix, selector::LabelSelector};
 use keelstone_runtime::{ReconcileError, SharedInformers};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{owned_pods::owners_by_metadata, ownership, pods, selector, template::is_equivalent};

@@ -3,14 +3,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use k8s_openapi::{
+    Resource,
     api::core::v1::{Pod, PodTemplateSpec},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
-    Resource,
 };
 use keelstone_client::{
-    parse_version, Client, ClientError, ClientResult, DeleteOptions, EventRecorder, ListOptions, Object, Store,
+    Client, ClientError, ClientResult, DeleteOptions, EventRecorder, ListOptions, Object, Store, parse_version,
 };
 use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::{constants::DNS_SUBDOMAIN_BYTES_MAX, selector::LabelSelector};

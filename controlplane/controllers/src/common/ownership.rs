@@ -1,10 +1,10 @@
 use k8s_openapi::{
-    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
     Resource,
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use keelstone_client::{Api, ClientResult, Object, Patch, PatchOptions};
 use keelstone_runtime::ReconcileError;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// A controller's decision on an object that might be its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

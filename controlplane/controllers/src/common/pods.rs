@@ -21,11 +21,7 @@ pub fn add_indexes(store: &Store<Pod>) {
     store.add_index(orphans());
     store.add_index(Index::new(BY_NODE, |pod: &Pod| {
         let node = node_name(pod);
-        if node.is_empty() {
-            Vec::new()
-        } else {
-            vec![node.to_owned()]
-        }
+        if node.is_empty() { Vec::new() } else { vec![node.to_owned()] }
     }));
 }
 

@@ -9,11 +9,7 @@ pub fn of(selector: &ApiSelector) -> LabelSelector {
     let value = serde_json::to_value(selector).unwrap_or_default();
     let selector = LabelSelector::from_value(&value).unwrap_or_else(|_| LabelSelector::nothing());
     // The API refuses empty workload selectors; selecting everything would be harmful.
-    if selector.is_everything() {
-        LabelSelector::nothing()
-    } else {
-        selector
-    }
+    if selector.is_everything() { LabelSelector::nothing() } else { selector }
 }
 
 /// Whether a selector matches an object's labels.

@@ -7,11 +7,7 @@ pub fn share(value: &IntOrString, of: i32, up: bool) -> i32 {
         IntOrString::String(percent) => {
             let percent = percent.strip_suffix('%').and_then(|p| p.parse::<i64>().ok()).unwrap_or(0);
             let product = percent.saturating_mul(i64::from(of));
-            if up {
-                product.saturating_add(99).div_euclid(100)
-            } else {
-                product.div_euclid(100)
-            }
+            if up { product.saturating_add(99).div_euclid(100) } else { product.div_euclid(100) }
         }
     };
     i32::try_from(share.max(0)).unwrap_or(i32::MAX)

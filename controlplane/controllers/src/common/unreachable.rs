@@ -56,7 +56,7 @@ fn offers(service: &Service, pod: &Pod) -> BTreeSet<(bool, Option<String>)> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

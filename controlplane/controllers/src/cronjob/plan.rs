@@ -6,7 +6,7 @@ use k8s_openapi::{
         core::v1::ObjectReference,
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time},
-    jiff::{tz::TimeZone, Timestamp},
+    jiff::{Timestamp, tz::TimeZone},
 };
 use keelstone_client::Object;
 use keelstone_cron::Schedule;
@@ -182,7 +182,7 @@ pub fn differs(old: &CronJobStatus, new: &CronJobStatus) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -3,10 +3,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use k8s_openapi::{
     api::batch::v1::{CronJob, CronJobStatus, Job},
-    jiff::{tz::TimeZone, Timestamp},
+    jiff::{Timestamp, tz::TimeZone},
 };
 use keelstone_client::{
-    split_key, Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Propagation, Store,
+    Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Propagation, Store, split_key,
 };
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 

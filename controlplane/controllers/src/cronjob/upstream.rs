@@ -1,7 +1,7 @@
 //! Replays the schedules whose times `tests/upstream/cronjob` has recorded from Kubernetes.
 
 use k8s_openapi::{api::batch::v1::CronJob, jiff::Timestamp};
-use serde_json::{from_value, json, Value};
+use serde_json::{Value, from_value, json};
 
 use super::{plan, times};
 

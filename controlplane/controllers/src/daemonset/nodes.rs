@@ -8,7 +8,7 @@ use k8s_openapi::api::{
 };
 use keelstone_client::Object;
 use keelstone_machinery::meta::TEMPLATE_GENERATION;
-use keelstone_runtime::placement::{selects_node, untolerated, NodeLabels};
+use keelstone_runtime::placement::{NodeLabels, selects_node, untolerated};
 
 use crate::common::{history::REVISION_LABEL, owned_pods, pods};
 
@@ -110,7 +110,7 @@ pub fn node_of(pod: &Pod) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn set(spec: Value) -> DaemonSet {
         serde_json::from_value(json!({

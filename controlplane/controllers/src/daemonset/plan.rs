@@ -192,7 +192,7 @@ pub fn status_differs(old: &DaemonSetStatus, new: &DaemonSetStatus) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     pub fn set(strategy: Value) -> DaemonSet {
         serde_json::from_value(json!({

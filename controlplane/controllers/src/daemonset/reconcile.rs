@@ -9,13 +9,13 @@ use k8s_openapi::api::{
     apps::v1::{ControllerRevision, DaemonSet},
     core::v1::{Node, Pod},
 };
-use keelstone_client::{split_key, Client, Object, Store};
+use keelstone_client::{Client, Object, Store, split_key};
 use keelstone_env::{
-    bug::{self, Bug},
     Backoff,
+    bug::{self, Bug},
 };
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ use crate::{
     common::{
         clock,
         history::{self, History, REVISION_LABEL},
-        owned_pods::{owners_of, OwnedPods},
+        owned_pods::{OwnedPods, owners_of},
         pods::{node_name, phase},
         selector,
     },

@@ -6,16 +6,16 @@ use k8s_openapi::api::{
     core::v1::Pod,
 };
 use keelstone_client::{
-    split_key, Client, ClientError, ClientResult, DeleteOptions, EventRecorder, Index, Object, Store,
+    Client, ClientError, ClientResult, DeleteOptions, EventRecorder, Index, Object, Store, split_key,
 };
 use keelstone_env::fault::{self, Point};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action as Next, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action as Next, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 
 use super::{
     names::{PROGRESSING, SET_FAILED},
-    plan::{plan, Action, Observed, Plan, EVENT_REASON},
+    plan::{Action, EVENT_REASON, Observed, Plan, plan},
     sets, status,
 };
 use crate::{

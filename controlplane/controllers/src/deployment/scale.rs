@@ -96,11 +96,7 @@ fn share(deployment: &Deployment, set: &ReplicaSet, to_add: i32, added: i32) -> 
         return 0;
     }
     let fraction = fraction(deployment, set);
-    if to_add > 0 {
-        fraction.min(left)
-    } else {
-        fraction.max(left)
-    }
+    if to_add > 0 { fraction.min(left) } else { fraction.max(left) }
 }
 
 /// By how much the set grows if it keeps its part of the whole.

@@ -30,11 +30,7 @@ pub fn max_surge(deployment: &Deployment) -> i32 {
 /// How many of `spec.replicas` may be missing at a time.
 pub fn max_unavailable(deployment: &Deployment) -> i32 {
     let (_, unavailable) = bounds(deployment);
-    if wanted(deployment) == 0 {
-        0
-    } else {
-        unavailable.min(wanted(deployment))
-    }
+    if wanted(deployment) == 0 { 0 } else { unavailable.min(wanted(deployment)) }
 }
 
 /// Surge rounds up, unavailability down; if both come out as 0, one pod may be unavailable.
@@ -47,11 +43,7 @@ fn bounds(deployment: &Deployment) -> (i32, i32) {
     let of = |value: Option<&IntOrString>, up: bool| share(value.unwrap_or(&quarter), wanted(deployment), up);
     let surge = of(rolling.and_then(|r| r.max_surge.as_ref()), true);
     let unavailable = of(rolling.and_then(|r| r.max_unavailable.as_ref()), false);
-    if surge == 0 && unavailable == 0 {
-        (0, 1)
-    } else {
-        (surge, unavailable)
-    }
+    if surge == 0 && unavailable == 0 { (0, 1) } else { (surge, unavailable) }
 }
 
 /// The number of pods that a set asks for. It is never negative, nor is any other count here, whatever was stored.

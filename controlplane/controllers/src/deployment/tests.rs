@@ -9,11 +9,11 @@ use k8s_openapi::{
 };
 use keelstone_client::Object;
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     names::{DESIRED_REPLICAS, HASH_LABEL, MAX_REPLICAS, PROGRESSING, REVISION, REVISION_HISTORY},
-    plan::{plan, Action, Observed, Plan},
+    plan::{Action, Observed, Plan, plan},
     sets, status,
 };
 

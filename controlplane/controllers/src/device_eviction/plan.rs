@@ -63,7 +63,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     const ADDED: &str = "2026-01-01T00:00:00Z";
 

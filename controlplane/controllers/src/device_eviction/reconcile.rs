@@ -9,10 +9,10 @@ use k8s_openapi::api::{
     core::v1::Pod,
     resource::v1::{DeviceTaintRule, ResourceClaim, ResourceSlice},
 };
-use keelstone_client::{object_key, Client, EventRecorder, Index, Object, Store};
+use keelstone_client::{Client, EventRecorder, Index, Object, Store, object_key};
 use keelstone_runtime::{
-    devices::{is_reserved_for, names_of, selects, users},
     Action, Controller, ReconcileError, Reconciler, SharedInformers, WorkQueue,
+    devices::{is_reserved_for, names_of, selects, users},
 };
 use tokio::time::Instant;
 

@@ -122,7 +122,7 @@ fn bounds(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], scale: Result<i32, St
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -10,7 +10,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
-use keelstone_client::{split_key, Client, EventRecorder, Object, Store};
+use keelstone_client::{Client, EventRecorder, Object, Store, split_key};
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 

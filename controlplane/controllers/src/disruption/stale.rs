@@ -14,7 +14,7 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 use crate::{
     common::{
         clock,
-        evict::{patch_conditions, CONDITION},
+        evict::{CONDITION, patch_conditions},
         pods,
     },
     constants::DISRUPTED_S_MAX,

@@ -53,11 +53,7 @@ pub fn plan(service: &Service, selected: &[Arc<Pod>], existing: Option<&Endpoint
     next.metadata.annotations = next.metadata.annotations.filter(|annotations| !annotations.is_empty());
     let same = next.metadata == existing.metadata
         && next.subsets.as_deref().unwrap_or_default() == existing.subsets.as_deref().unwrap_or_default();
-    if same {
-        Plan::Nothing
-    } else {
-        Plan::Update(next)
-    }
+    if same { Plan::Nothing } else { Plan::Update(next) }
 }
 
 /// Pods with the same ports share a subset; in it, addresses are in order.

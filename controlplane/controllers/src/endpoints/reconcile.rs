@@ -6,12 +6,12 @@ use std::{
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Endpoints, Node, Pod, Service};
-use keelstone_client::{split_key, Client, ClientResult, DeleteOptions, Object, Store};
+use keelstone_client::{Client, ClientResult, DeleteOptions, Object, Store, split_key};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 
-use super::plan::{plan, Plan};
+use super::plan::{Plan, plan};
 use crate::{
     common::{endpoints, selector, unreachable},
     constants::CONTROLLER_WORKERS,

@@ -4,5 +4,5 @@ pub mod plan;
 mod reconcile;
 mod topology;
 
-pub(crate) use reconcile::write_slices;
 pub use reconcile::EndpointSliceController;
+pub(crate) use reconcile::write_slices;

@@ -316,7 +316,7 @@ fn new_slice(service: &Service, group: &Group) -> EndpointSlice {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn service(change: impl FnOnce(&mut Value)) -> Service {
         let mut value = json!({

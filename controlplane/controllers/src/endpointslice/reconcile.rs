@@ -5,14 +5,14 @@ use k8s_openapi::api::{
     core::v1::{Node, Pod, Service},
     discovery::v1::EndpointSlice,
 };
-use keelstone_client::{split_key, Api, Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Store};
+use keelstone_client::{Api, Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Store, split_key};
 use keelstone_env::fault::{self, Point};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 
 use super::{
-    plan::{self, Plan, MANAGED_BY_LABEL, MANAGER, SERVICE_LABEL, ZONE_LABEL},
+    plan::{self, MANAGED_BY_LABEL, MANAGER, Plan, SERVICE_LABEL, ZONE_LABEL},
     topology,
 };
 use crate::{

@@ -11,7 +11,7 @@ use keelstone_client::Object;
 use keelstone_machinery::quantity::Quantity;
 
 use super::plan::ZONE_LABEL;
-use crate::node_lifecycle::plan::{ready, Ready};
+use crate::node_lifecycle::plan::{Ready, ready};
 
 const MODE: &str = "service.kubernetes.io/topology-mode";
 const OLD_MODE: &str = "service.kubernetes.io/topology-aware-hints";
@@ -92,7 +92,7 @@ fn balance(mut served: Vec<String>, cpu: &CpuByZone) -> Option<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

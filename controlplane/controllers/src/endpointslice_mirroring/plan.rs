@@ -12,7 +12,7 @@ use keelstone_client::Object;
 use crate::{
     common::{burst, endpoints::Port, ownership},
     constants::ENDPOINTS_ADDRESSES_MAX,
-    endpointslice::plan::{group_of, Group, Plan, MANAGED_BY_LABEL, SERVICE_LABEL},
+    endpointslice::plan::{Group, MANAGED_BY_LABEL, Plan, SERVICE_LABEL, group_of},
 };
 
 pub const MANAGER: &str = "endpointslicemirroring-controller.k8s.io";
@@ -145,7 +145,7 @@ fn says_the_same(old: &EndpointSlice, new: &EndpointSlice) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn endpoints(subsets: Value) -> Endpoints {
         let annotations = json!({"a": "b", OWN_ANNOTATIONS[1]: "{}"});

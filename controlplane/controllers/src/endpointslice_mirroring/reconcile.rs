@@ -5,16 +5,16 @@ use k8s_openapi::api::{
     core::v1::{Endpoints, Service},
     discovery::v1::EndpointSlice,
 };
-use keelstone_client::{split_key, Client, EventRecorder, Index, Object, Store};
+use keelstone_client::{Client, EventRecorder, Index, Object, Store, split_key};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 
-use super::plan::{is_mirrored, plan, MANAGER};
+use super::plan::{MANAGER, is_mirrored, plan};
 use crate::{
     constants::{CONTROLLER_WORKERS, ENDPOINTS_ADDRESSES_MAX},
     endpointslice::{
-        plan::{Plan, MANAGED_BY_LABEL, SERVICE_LABEL},
+        plan::{MANAGED_BY_LABEL, Plan, SERVICE_LABEL},
         write_slices,
     },
 };

@@ -1,6 +1,6 @@
 use std::sync::{Mutex, PoisonError};
 
-use futures::{stream, StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
 use indexmap::IndexSet;
 use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicApi, DynamicObject, EventRecorder, EventType, ListOptions,
@@ -9,12 +9,12 @@ use keelstone_client::{
 use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::{ReconcileError, WorkQueue};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     definitions::DeletedKinds,
     graph::{Graph, Kind},
-    plan::{self, Decision, Owner, OwnerState, FOREGROUND, ORPHAN},
+    plan::{self, Decision, FOREGROUND, ORPHAN, Owner, OwnerState},
 };
 use crate::{
     common::{discovery::ServedResource, outline::Outline},

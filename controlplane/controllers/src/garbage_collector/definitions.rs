@@ -9,7 +9,7 @@ use std::{
 use indexmap::IndexMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use keelstone_client::{Api, Client, ClientResult, ListOptions, Object};
-use keelstone_machinery::gvk::{parse_api_version, GroupKind, GroupVersionResource};
+use keelstone_machinery::gvk::{GroupKind, GroupVersionResource, parse_api_version};
 use serde::{Deserialize, Serialize};
 
 use super::{graph::Graph, plan::Owner};

@@ -5,7 +5,7 @@ use std::{
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use keelstone_client::{Index, Object, Store};
-use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
+use keelstone_machinery::gvk::{GroupVersionResource, parse_api_version};
 
 use super::plan;
 use crate::common::{discovery::ServedResource, outline::Outline};

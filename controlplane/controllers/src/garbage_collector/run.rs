@@ -5,9 +5,9 @@ use std::{
 };
 
 use futures::{
-    future::{join_all, BoxFuture},
-    stream::FuturesUnordered,
     FutureExt, StreamExt,
+    future::{BoxFuture, join_all},
+    stream::FuturesUnordered,
 };
 use keelstone_client::{CancellationToken, Client, EventRecorder, Informer, InformerOptions, Object, StoreEvent};
 use keelstone_env::{
@@ -24,7 +24,7 @@ use tokio::{
 
 use super::{
     collector::Collector,
-    definitions::{group_kind, is_of_kind, Definition, DeletedKinds},
+    definitions::{Definition, DeletedKinds, group_kind, is_of_kind},
     graph::{Graph, Kind},
     plan,
 };
@@ -301,7 +301,7 @@ fn is_collectable(resource: &ServedResource) -> bool {
 #[cfg(test)]
 mod tests {
     use keelstone_client::{Body, Store, Transport, TransportError};
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

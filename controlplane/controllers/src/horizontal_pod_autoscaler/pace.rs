@@ -145,19 +145,11 @@ fn by_rules(
     let (replicas, limit) = if stable > current {
         let fastest = Direction::Up.limit(up, current, history, now).max(current);
         let (most, reason) = if range.max > fastest { (fastest, UP_LIMIT) } else { (range.max, TOO_MANY) };
-        if stable > most {
-            (most, reason)
-        } else {
-            (stable, WITHIN)
-        }
+        if stable > most { (most, reason) } else { (stable, WITHIN) }
     } else if stable < current {
         let fastest = Direction::Down.limit(down, current, history, now).min(current);
         let (least, reason) = if range.min < fastest { (fastest, DOWN_LIMIT) } else { (range.min, TOO_FEW) };
-        if stable < least {
-            (least, reason)
-        } else {
-            (stable, WITHIN)
-        }
+        if stable < least { (least, reason) } else { (stable, WITHIN) }
     } else {
         (stable, WITHIN)
     };

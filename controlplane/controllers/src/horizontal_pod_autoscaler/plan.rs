@@ -405,7 +405,7 @@ fn of_value(
     let value = match measured {
         Ok(Measured::Value(value)) => *value,
         Ok(Measured::Pods(_)) => {
-            return Err("expected a single value, but the metric returned a value for each pod".into())
+            return Err("expected a single value, but the metric returned a value for each pod".into());
         }
         Err(why) => return Err(why.clone()),
     };

@@ -17,11 +17,11 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use keelstone_client::{
-    split_key, Client, ClientError, ClientResult, DynamicApi, EventRecorder, Object, ObjectRef, Store,
+    Client, ClientError, ClientResult, DynamicApi, EventRecorder, Object, ObjectRef, Store, split_key,
 };
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 use tokio::time::Instant;
 
@@ -147,7 +147,7 @@ impl HorizontalPodAutoscalers {
             (selector, scale.pods) = match self.pods_of(key, status.selector.as_deref().unwrap_or_default()) {
                 Ok(found) => found,
                 Err(why) => {
-                    return self.with_history(key, |past| plan::without_pods(autoscaler, replicas, why, past, now()))
+                    return self.with_history(key, |past| plan::without_pods(autoscaler, replicas, why, past, now()));
                 }
             };
             let metrics = autoscaler.spec.metrics.iter().flatten();

@@ -4,7 +4,7 @@ use k8s_openapi::{
     api::{autoscaling::v2::HorizontalPodAutoscaler, core::v1::Pod},
     jiff::Timestamp,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     demand::{Sample, Samples},

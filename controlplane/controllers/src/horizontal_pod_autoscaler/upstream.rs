@@ -18,7 +18,7 @@ use keelstone_client::{Body, Client, Store, Transport, TransportError};
 use keelstone_env::{Env, WallClock};
 use keelstone_parity::alike;
 use keelstone_runtime::Reconciler;
-use serde_json::{from_value, json, Value};
+use serde_json::{Value, from_value, json};
 
 use super::HorizontalPodAutoscalers;
 use crate::constants::SCALE_CONFLICTS_MAX;

@@ -182,7 +182,7 @@ mod tests {
     use super::*;
     use crate::constants::JOB_BACKOFF_S;
     use proptest::prelude::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn job(spec: Value) -> Job {
         let mut whole = json!({"template": {"spec": {"containers": [{"name": "c"}]}}});

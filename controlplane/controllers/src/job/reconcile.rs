@@ -5,15 +5,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use keelstone_client::{
-    parse_version, split_key, Client, ClientResult, DeleteOptions, Index, Object, Patch, PatchOptions, Propagation,
-    Store,
+    Client, ClientResult, DeleteOptions, Index, Object, Patch, PatchOptions, Propagation, Store, parse_version,
+    split_key,
 };
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 use serde_json::json;
 
@@ -21,17 +21,17 @@ use super::{
     backoff::Failures,
     finish::{self, SUSPENDED},
     plan,
-    pods::{is_tracked, TRACKED},
+    pods::{TRACKED, is_tracked},
 };
 use crate::{
+    Selection,
     common::{
         clock,
-        owned_pods::{owners_of, OwnedPods},
+        owned_pods::{OwnedPods, owners_of},
         ownership::controller_of,
         selector,
     },
     constants::{CONTROLLER_WORKERS, REQUESTS_PER_KEY_MAX},
-    Selection,
 };
 
 const MANAGED_BY_US: &str = "kubernetes.io/job-controller";

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Node, Service, ServiceSpec};
 use keelstone_client::Object;
 
 use super::{LoadBalancerConfig, Range};
-use crate::node_lifecycle::plan::{ready, Ready};
+use crate::node_lifecycle::plan::{Ready, ready};
 
 /// An annotation of a Service: the node that announces its addresses.
 pub const ANNOUNCED_BY: &str = "keelstone.io/announced-by";
@@ -132,7 +132,7 @@ pub fn announcer<'a>(current: Option<&str>, able: &[(&'a str, usize)]) -> Option
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -12,11 +12,11 @@ use k8s_openapi::api::{
 };
 use keelstone_client::{Client, EventRecorder, Index, Object, Patch, PatchOptions, Store};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    plan::{self, ANNOUNCED_BY},
     LoadBalancerConfig,
+    plan::{self, ANNOUNCED_BY},
 };
 use crate::{constants::SEEN_MS_MAX, endpointslice::plan::SERVICE_LABEL, node_reachability::plan::is_unreachable};
 

@@ -13,7 +13,7 @@ use super::{
     directory::Files,
     plan::{self, Failures},
 };
-use crate::common::discovery::{served_as, ServedResource};
+use crate::common::discovery::{ServedResource, served_as};
 
 pub(super) async fn all(client: &Client, files: Files) -> Failures {
     let (objects, mut failures) = client.env().offload(move || plan::objects(&files)).await;

@@ -9,7 +9,7 @@ use std::{
 
 use keelstone_env::{Disk, Env};
 use keelstone_machinery::{codec::decode_manifests, meta};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::constants::{MANIFEST_BYTES_MAX, MANIFEST_FILES_MAX};

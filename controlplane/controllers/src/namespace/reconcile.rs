@@ -5,7 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Namespace;
 use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicObject, ListOptions, Object, Propagation, Store,

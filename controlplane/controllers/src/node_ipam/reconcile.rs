@@ -5,7 +5,7 @@ use k8s_openapi::api::{core::v1::Node, networking::v1::ServiceCIDR};
 use keelstone_client::{Client, EventRecorder, Object, Patch, PatchOptions, Store};
 use keelstone_env::bug::{self, Bug};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 use serde_json::json;
 

@@ -166,7 +166,7 @@ pub fn not_ready(pod: &Pod, now: Timestamp) -> Option<Pod> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn node(ready: Option<&str>, taints: Value) -> Node {
         let conditions = ready.map(|status| json!({"type": "Ready", "status": status}));

@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{future::BoxFuture, stream, FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use k8s_openapi::api::{
     coordination::v1::Lease,
     core::v1::{Node, Pod, Taint},
@@ -19,7 +19,7 @@ use keelstone_env::{
     fault::{self, Point},
 };
 use keelstone_runtime::SharedInformers;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{

@@ -8,7 +8,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 
-use crate::node_lifecycle::plan::{condition, ready, Ready};
+use crate::node_lifecycle::plan::{Ready, condition, ready};
 
 /// The condition of a node whose machine has stopped answering. Other nodes do not have it at all.
 pub const UNREACHABLE: &str = "keelstone.io/Unreachable";

@@ -1,6 +1,6 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Node};
 use keelstone_client::{
     CancellationToken, Client, EventRecorder, EventType, Object, ObjectRef, Store, StoreEvent, Subscription,
@@ -8,7 +8,7 @@ use keelstone_client::{
 use keelstone_runtime::SharedInformers;
 use tokio::{
     sync::Semaphore,
-    time::{interval, sleep, MissedTickBehavior},
+    time::{MissedTickBehavior, interval, sleep},
 };
 
 use super::{
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     common::clock,
     constants::{PROBE_INTERVAL_MS, PROBE_REPEATS_MAX, PROBE_STEP_MS, PROBE_WRITE_RETRY_MS, REQUESTS_PER_KEY_MAX},
-    node_lifecycle::{plan::condition, NodeLifecycleConfig, LEASES},
+    node_lifecycle::{LEASES, NodeLifecycleConfig, plan::condition},
 };
 
 /// Probes the nodes and keeps their condition [`UNREACHABLE`].

@@ -1,7 +1,7 @@
 use std::{
     sync::{
-        atomic::{AtomicUsize, Ordering},
         Arc,
+        atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -10,11 +10,11 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Node;
 use keelstone_client::{Client, Object, Patch, PatchOptions, Store};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 use serde_json::json;
 
-use super::plan::{plan, ANNOTATION};
+use super::plan::{ANNOTATION, plan};
 
 /// One node more or less may change the value of all, so one key stands for all.
 const ALL: &str = "nodes";

@@ -8,7 +8,7 @@ use keelstone_client::Object;
 
 use crate::{
     common::{evict::mark, pods},
-    node_lifecycle::plan::{ready, Ready},
+    node_lifecycle::plan::{Ready, ready},
 };
 
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";

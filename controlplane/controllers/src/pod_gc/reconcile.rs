@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::plan;
 use crate::{
     common::{clock, evict, pods},
-    node_lifecycle::plan::{ready, Ready},
+    node_lifecycle::plan::{Ready, ready},
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keelstone_cel::{escape, kind_type, Schema, Struct, Type};
+use keelstone_cel::{Schema, Struct, Type, escape, kind_type};
 use keelstone_machinery::{facts::Facts, gvk::GroupVersionKind};
 use serde_json::Value;
 

@@ -1,11 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use keelstone_cel::{kind_type, policy::type_faults, Type};
+use keelstone_cel::{Type, kind_type, policy::type_faults};
 use keelstone_machinery::{
     facts::Facts,
-    gvk::{parse_api_version, GroupVersionKind},
+    gvk::{GroupVersionKind, parse_api_version},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::custom::custom_type;
 use crate::{common::discovery::ServedResource, constants::CHECKED_KINDS_MAX};

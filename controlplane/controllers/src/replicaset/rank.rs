@@ -58,7 +58,7 @@ fn compare_age(a: Option<Timestamp>, b: Option<Timestamp>, now: Timestamp) -> Or
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn pod(name: &str, change: Value) -> Arc<Pod> {
         let mut value = json!({

@@ -2,17 +2,17 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
-use keelstone_client::{split_key, Client, ClientResult, Index, Object, Store};
+use keelstone_client::{Client, ClientResult, Index, Object, Store, split_key};
 use keelstone_env::fault::{self, Point};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 
 use super::plan::{self, Failure};
 use crate::{
     common::{
         clock,
-        owned_pods::{owners_of, OwnedPods},
+        owned_pods::{OwnedPods, owners_of},
         pods, selector,
     },
     constants::CONTROLLER_WORKERS,

@@ -10,15 +10,15 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
-use keelstone_client::{split_key, Client, Store};
+use keelstone_client::{Client, Store, split_key};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 
 use crate::{
     common::{
         clock,
-        owned_pods::{self, owners_of, OwnedPods},
+        owned_pods::{self, OwnedPods, owners_of},
         pods, selector,
     },
     constants::CONTROLLER_WORKERS,

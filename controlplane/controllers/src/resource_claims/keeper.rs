@@ -5,10 +5,10 @@ use k8s_openapi::api::{
     core::v1::Pod,
     resource::v1::{ResourceClaim, ResourceClaimConsumerReference},
 };
-use keelstone_client::{object_key, Client, ClientResult, DeleteOptions, Index, Object, Store};
+use keelstone_client::{Client, ClientResult, DeleteOptions, Index, Object, Store, object_key};
 use keelstone_runtime::{
-    devices::{names_of, users, IN_USE},
     Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    devices::{IN_USE, names_of, users},
 };
 
 use super::plan;

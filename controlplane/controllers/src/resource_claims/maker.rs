@@ -5,13 +5,13 @@ use k8s_openapi::api::{
     core::v1::{Pod, PodResourceClaim},
     resource::v1::{ResourceClaim, ResourceClaimTemplate},
 };
-use keelstone_client::{object_key, Client, ClientResult, EventRecorder, Index, Object, Patch, PatchOptions, Store};
+use keelstone_client::{Client, ClientResult, EventRecorder, Index, Object, Patch, PatchOptions, Store, object_key};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS,
-    devices::{allocation, claims_of, is_made_for, is_reserved_for, names_of, place, user, Place},
     Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
+    constants::CATCH_UP_RETRY_MS,
+    devices::{Place, allocation, claims_of, is_made_for, is_reserved_for, names_of, place, user},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::plan;
 use crate::{

@@ -8,7 +8,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use keelstone_client::Object;
-use keelstone_runtime::devices::{allocation, users, IN_USE, POD_CLAIM};
+use keelstone_runtime::devices::{IN_USE, POD_CLAIM, allocation, users};
 
 use crate::common::{ownership::controller_reference, pods};
 
@@ -77,7 +77,7 @@ pub fn release(claim: &ResourceClaim, left: &[ResourceClaimConsumerReference]) -
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

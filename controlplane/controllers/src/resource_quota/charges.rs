@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use keelstone_access::quota::{amounts, Amounts};
+use keelstone_access::quota::{Amounts, amounts};
 use keelstone_client::Object;
 use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::gvk::GroupVersionResource;

@@ -5,7 +5,7 @@ use k8s_openapi::api::{
     core::v1::Pod,
     resource::v1::{DeviceClass, ResourceClaim},
 };
-use keelstone_access::quota::{amounts, counts, extended_usage, pod_of_claim, Amounts};
+use keelstone_access::quota::{Amounts, amounts, counts, extended_usage, pod_of_claim};
 use keelstone_client::{DynamicObject, Index, Object, Store};
 use keelstone_runtime::SharedInformers;
 use serde_json::Value;

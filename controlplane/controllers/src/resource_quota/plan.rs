@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
-use keelstone_access::quota::{amounts, counts, usage, Amounts};
+use keelstone_access::quota::{Amounts, amounts, counts, usage};
 use keelstone_client::DynamicObject;
 use keelstone_machinery::quantity::Quantity;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The objects of one kind in the quota's namespace.
 pub struct Objects<'a> {
@@ -56,11 +56,7 @@ pub(super) fn plan_for_sum(quota: &Value, sum: &Amounts, released: &Amounts) -> 
     }
     let shown = used.iter().map(|(name, amount)| (name.clone(), json!(amount.to_string())));
     let status = json!({"hard": quota["spec"]["hard"], "used": shown.collect::<serde_json::Map<_, _>>()});
-    if less && !has_new_limits {
-        Step::WriteIfStill(status)
-    } else {
-        Step::Write(status)
-    }
+    if less && !has_new_limits { Step::WriteIfStill(status) } else { Step::Write(status) }
 }
 
 #[cfg(test)]

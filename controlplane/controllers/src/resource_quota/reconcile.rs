@@ -9,7 +9,7 @@ use k8s_openapi::api::{
     core::v1::{PersistentVolumeClaim, Pod, Service},
     resource::v1::ResourceClaim,
 };
-use keelstone_access::quota::{amounts, COUNTED};
+use keelstone_access::quota::{COUNTED, amounts};
 use keelstone_client::{Client, ClientError, ClientResult, DynamicObject, ListOptions, Object, Store};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
@@ -20,7 +20,7 @@ use super::{
     charges::{Charges, Count},
     extended::Extended,
     overdue::end_overdue,
-    plan::{plan_for_sum, Step},
+    plan::{Step, plan_for_sum},
 };
 use crate::{
     common::{clock, discovery, outline::Outline},

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use keelstone_client::{Client, Object, Store};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 
-use super::plan::{plan, NAME};
+use super::plan::{NAME, plan};
 use crate::common::namespaces;
 
 /// Publishes the cluster's root certificates in each namespace.

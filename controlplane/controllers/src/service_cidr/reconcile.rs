@@ -5,9 +5,9 @@ use k8s_openapi::api::networking::v1::{IPAddress, ServiceCIDR};
 use keelstone_client::{Client, ClientResult, Object, Patch, PatchOptions, Store};
 use keelstone_machinery::meta;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::plan::{plan, Step, FINALIZER};
+use super::plan::{FINALIZER, Step, plan};
 use crate::common::clock;
 
 /// Keeps ranges that are in use, and says which are.

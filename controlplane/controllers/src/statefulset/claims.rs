@@ -86,7 +86,7 @@ pub fn other_owners(set: &StatefulSet, claim: &PersistentVolumeClaim) -> Vec<Own
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn set(policy: Value) -> StatefulSet {
         serde_json::from_value(json!({

@@ -124,11 +124,7 @@ fn revision_for<'a>(set: &StatefulSet, number: i32, revisions: Revisions<'a>, cu
     let has_partition = strategy.is_some_and(|strategy| strategy.rolling_update.is_some());
     let kept =
         if has_partition || !is_ordered(set) { partition(set) } else { i32::try_from(current).unwrap_or(i32::MAX) };
-    if number < first.saturating_add(kept) {
-        revisions.current
-    } else {
-        revisions.update
-    }
+    if number < first.saturating_add(kept) { revisions.current } else { revisions.update }
 }
 
 fn partition(set: &StatefulSet) -> i32 {
@@ -179,7 +175,7 @@ pub fn next(set: &StatefulSet, all: &[Arc<Pod>], now: Timestamp) -> Option<Durat
 pub(super) mod tests {
     use super::*;
     use proptest::prelude::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     pub fn set(replicas: i32, more: Value) -> StatefulSet {
         let mut spec = json!({"replicas": replicas, "selector": {}, "template": {}, "serviceName": "db"});

@@ -5,9 +5,9 @@ use k8s_openapi::api::{
     apps::v1::{ControllerRevision, StatefulSet, StatefulSetStatus},
     core::v1::{PersistentVolumeClaim, Pod},
 };
-use keelstone_client::{split_key, Client, ClientResult, Object, Patch, PatchOptions, Store};
+use keelstone_client::{Client, ClientResult, Object, Patch, PatchOptions, Store, split_key};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    Action, Controller, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
 };
 use serde_json::json;
 
@@ -20,7 +20,7 @@ use crate::{
     common::{
         clock,
         history::{self, History, REVISION_LABEL},
-        owned_pods::{owners_of, OwnedPods},
+        owned_pods::{OwnedPods, owners_of},
         ownership,
         pods::phase,
         selector,

@@ -9,7 +9,7 @@ use keelstone_machinery::{gvk::GroupVersionKind, status::MIGRATION_INCOMPLETE};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 use serde_json::json;
 
-use super::plan::{conditions, has_ended, waiting, Stage, VERBS};
+use super::plan::{Stage, VERBS, conditions, has_ended, waiting};
 use crate::{
     common::{
         clock,

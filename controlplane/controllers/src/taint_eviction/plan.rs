@@ -37,7 +37,7 @@ pub fn stay(taints: &[Taint], tolerations: &[Toleration]) -> Stay {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn stays(taints: Value, tolerations: Value) -> Stay {
         let taints: Vec<Taint> = serde_json::from_value(taints).unwrap();

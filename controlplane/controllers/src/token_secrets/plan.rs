@@ -1,6 +1,6 @@
 use k8s_openapi::{
-    api::core::v1::{Secret, ServiceAccount},
     ByteString,
+    api::core::v1::{Secret, ServiceAccount},
 };
 use keelstone_client::Object;
 

@@ -4,9 +4,8 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
 use keelstone_access::{
     authn::{
-        resigned_secret_token, secret_token,
+        BoundObject, TokenKeys, resigned_secret_token, secret_token,
         token_use::{Day, INVALID_SINCE, TRACKING},
-        BoundObject, TokenKeys,
     },
     authz::secrets_of_pod,
 };
@@ -18,7 +17,7 @@ use super::{
     plan::{account_name, belongs_to, filled},
     unused::{self, Step},
 };
-use crate::{constants::UNUSED_TOKEN_POLL_S, Selection};
+use crate::{Selection, constants::UNUSED_TOKEN_POLL_S};
 
 /// Keeps the Secrets that hold tokens of service accounts.
 pub struct TokenSecrets {

@@ -6,20 +6,20 @@ use k8s_openapi::api::{
     storage::v1::StorageClass,
 };
 use keelstone_client::{
-    object_key, split_key, Client, ClientResult, EventRecorder, Index, ListOptions, Object, Patch, PatchOptions, Store,
+    Client, ClientResult, EventRecorder, Index, ListOptions, Object, Patch, PatchOptions, Store, object_key, split_key,
 };
 use keelstone_runtime::{
-    claims::{class_of, is_bound, of_pod, reference, volume_of, SELECTED_NODE},
-    constants::CATCH_UP_RETRY_MS,
     Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    claims::{SELECTED_NODE, class_of, is_bound, of_pod, reference, volume_of},
+    constants::CATCH_UP_RETRY_MS,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    claim::{self, Reason, Step, BIND_COMPLETED},
+    claim::{self, BIND_COMPLETED, Reason, Step},
     folder, protect, volume,
 };
-use crate::{constants::CONTROLLER_WORKERS, Selection};
+use crate::{Selection, constants::CONTROLLER_WORKERS};
 
 pub(super) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";

@@ -7,10 +7,10 @@ use k8s_openapi::api::{
 use keelstone_client::Object;
 use keelstone_machinery::quantity::Quantity;
 use keelstone_runtime::claims::{
-    best, capacity, class_of, fits_a_folder, is_bound, is_reserved_for, serves, volume_of, waits_for_pod, wanted,
-    FOLDER_PROVISIONER, NO_PROVISIONER, OLD_CLASS, SELECTED_NODE,
+    FOLDER_PROVISIONER, NO_PROVISIONER, OLD_CLASS, SELECTED_NODE, best, capacity, class_of, fits_a_folder, is_bound,
+    is_reserved_for, serves, volume_of, waits_for_pod, wanted,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// The binder has tied the claim to its volume once; if the volume goes, its data is lost.
 pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";

@@ -6,7 +6,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use keelstone_client::{Client, ClientResult, EventRecorder, Object, Store};
-use keelstone_runtime::{claims::check_owner, Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers, claims::check_owner};
 
 use crate::{common::ownership::controller_reference, constants::CONTROLLER_WORKERS};
 

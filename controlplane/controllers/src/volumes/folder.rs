@@ -3,7 +3,7 @@ use k8s_openapi::api::{
     storage::v1::StorageClass,
 };
 use keelstone_client::Object;
-use keelstone_runtime::claims::{self, class_of, FOLDER_PROVISIONER, NODE_FOLDERS, SELECTED_NODE};
+use keelstone_runtime::claims::{self, FOLDER_PROVISIONER, NODE_FOLDERS, SELECTED_NODE, class_of};
 use serde_json::json;
 
 use super::protect;

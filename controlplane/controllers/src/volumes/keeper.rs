@@ -5,13 +5,13 @@ use http::Method;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use keelstone_client::{Client, ClientResult, DeleteOptions, EventRecorder, Index, Object, Patch, PatchOptions, Store};
 use keelstone_runtime::{
-    claims::{has_volume_mode, volume_of},
     Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    claims::{has_volume_mode, volume_of},
 };
 use serde_json::json;
 
 use super::{folder, protect, volume};
-use crate::{constants::CONTROLLER_WORKERS, Selection};
+use crate::{Selection, constants::CONTROLLER_WORKERS};
 
 /// Index of volumes by the key of their claim.
 const BY_CLAIM: &str = "claim";

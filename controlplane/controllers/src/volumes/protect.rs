@@ -5,7 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use keelstone_client::Object;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::common::pods;
 

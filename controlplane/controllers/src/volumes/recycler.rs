@@ -8,7 +8,7 @@ use std::{
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use keelstone_client::{Client, ClientResult, DeleteOptions, EventRecorder, Object, Patch, PatchOptions, Store};
-use keelstone_runtime::{claims::of_pod, Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers, claims::of_pod};
 use serde_json::json;
 use tokio::time::Instant;
 

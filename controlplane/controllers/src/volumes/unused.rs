@@ -7,12 +7,12 @@ use k8s_openapi::{
     api::core::v1::{PersistentVolumeClaim, Pod},
     jiff::Timestamp,
 };
-use keelstone_client::{object_key, Client, Index, Object, Patch, PatchOptions, Store};
+use keelstone_client::{Client, Index, Object, Patch, PatchOptions, Store, object_key};
 use keelstone_runtime::{
-    claims::{is_bound, of_pod},
     Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    claims::{is_bound, of_pod},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     common::{clock, pods},

@@ -1,7 +1,7 @@
 use k8s_openapi::api::core::v1::{ObjectReference, PersistentVolume, PersistentVolumeClaim};
-use keelstone_client::{object_key, Object};
+use keelstone_client::{Object, object_key};
 use keelstone_runtime::claims::volume_of;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{binder::BOUND_BY_CONTROLLER, folder::PROVISIONED_BY};
 

@@ -4,8 +4,8 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        atomic::{AtomicBool, AtomicU64, Ordering},
         Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -21,13 +21,13 @@ use keelstone_client::{
     Body, CancellationToken, Client, ClientResult, DeleteOptions, DynamicObject, InProcess, LeaderConfig, ListOptions,
     Object, Patch, PatchOptions, Transport, TransportError,
 };
-use keelstone_controllers::{common::discovery, run, run_selected, ControllersConfig, Keys, Selection};
+use keelstone_controllers::{ControllersConfig, Keys, Selection, common::discovery, run, run_selected};
 use keelstone_env::{Env, WallClock};
 use keelstone_machinery::{gvk::GroupVersionResource, meta};
-use keelstone_runtime::{run_when_leader, LeaderContext, SharedInformers};
+use keelstone_runtime::{LeaderContext, SharedInformers, run_when_leader};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_storage::testing::MemoryKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{sync::watch, time::sleep};
 
 /// A key for service account tokens, made for tests and used nowhere else.

@@ -6,7 +6,7 @@ use crate::support::World;
 use k8s_openapi::api::{core::v1::Node, storage::v1::VolumeAttachment};
 use keelstone_client::{Client, DeleteOptions, ListOptions, Object, Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 const UNIQUE: &str = "kubernetes.io/csi/d.example^h";

@@ -7,7 +7,7 @@ use keelstone_controllers::ControllersConfig;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::support::{gvr, World};
+use crate::support::{World, gvr};
 
 const REQUESTS: &str = "certificatesigningrequests";
 

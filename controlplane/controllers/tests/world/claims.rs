@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use crate::support::World;
 use keelstone_client::{DeleteOptions, Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 async fn start() -> World {
     let world = World::start().await;

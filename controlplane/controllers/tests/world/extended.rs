@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::{gvr, World};
+use crate::support::{World, gvr};
 use keelstone_client::{DeleteOptions, Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 const GPU: &str = "example.com/gpu";

@@ -3,18 +3,18 @@
 use std::{
     collections::BTreeSet,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use crate::support::{deployment, World};
+use crate::support::{World, deployment};
 use keelstone_client::{DeleteOptions, Propagation};
 use keelstone_controllers::ControllersConfig;
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::constants::EXPECTATION_S_MAX;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 fn uids(objects: &[Value]) -> BTreeSet<String> {

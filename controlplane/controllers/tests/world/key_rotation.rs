@@ -11,12 +11,12 @@ use keelstone_controllers::storage_migration::StorageMigration;
 use keelstone_env::Env;
 use keelstone_machinery::gvk::{GroupResource, GroupVersionResource};
 use keelstone_runtime::SharedInformers;
-use keelstone_storage::{testing::MemoryKv, Cacher, EtcdStorage, ListOptions, Storage, StorageConfig};
+use keelstone_storage::{Cacher, EtcdStorage, ListOptions, Storage, StorageConfig, testing::MemoryKv};
 use proptest::{collection::vec, prelude::*};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 
-use crate::support::{gvr, TOKEN_KEY};
+use crate::support::{TOKEN_KEY, gvr};
 
 /// Key 0 is clear text.
 const KEYS: u8 = 3;

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::support::{deployment, gvr, World, ENDS};
+use crate::support::{ENDS, World, deployment, gvr};
 use keelstone_client::{DeleteOptions, Patch, PatchOptions};
-use keelstone_controllers::{constants::SYNC_S_MAX, ControllersConfig};
-use serde_json::{json, Value};
+use keelstone_controllers::{ControllersConfig, constants::SYNC_S_MAX};
+use serde_json::{Value, json};
 
 pub async fn start(nodes: &[&str]) -> World {
     let world = World::start().await;

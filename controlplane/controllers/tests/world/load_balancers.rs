@@ -3,13 +3,13 @@
 use crate::support::World;
 use keelstone_client::DeleteOptions;
 use keelstone_controllers::{
-    load_balancer::{
-        plan::{ANNOUNCED_BY, ANNOUNCES},
-        LoadBalancerConfig,
-    },
     ControllersConfig,
+    load_balancer::{
+        LoadBalancerConfig,
+        plan::{ANNOUNCED_BY, ANNOUNCES},
+    },
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// A cluster with two addresses and two nodes that can announce them.
 async fn start() -> World {

@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 
 use keelstone_client::DeleteOptions;
 use keelstone_controllers::manifests::keep_applied;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::sleep;
 

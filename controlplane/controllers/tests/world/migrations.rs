@@ -6,7 +6,7 @@ use keelstone_client::{Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
 use serde_json::json;
 
-use crate::support::{gvr, World};
+use crate::support::{World, gvr};
 
 const MIGRATIONS: &str = "storageversionmigrations";
 

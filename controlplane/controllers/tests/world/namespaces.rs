@@ -2,14 +2,14 @@
 
 use std::{
     sync::{
-        atomic::{AtomicU32, Ordering},
         Arc,
+        atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
 
 use keelstone_client::DeleteOptions;
-use keelstone_controllers::{constants::NAMESPACE_STAYS_S, ControllersConfig};
+use keelstone_controllers::{ControllersConfig, constants::NAMESPACE_STAYS_S};
 use keelstone_env::Env;
 use serde_json::json;
 use tokio::time::sleep;

@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::support::{deployment, World};
+use crate::support::{World, deployment};
 use keelstone_client::DeleteOptions;
-use keelstone_controllers::{node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, ControllersConfig};
-use serde_json::json;
+use keelstone_controllers::{ControllersConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig};
 use serde_json::Value;
-use tokio::time::{sleep, Instant};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
 
 const GRACE_S: u64 = 40;
 const TOLERATION_S: u64 = 300;

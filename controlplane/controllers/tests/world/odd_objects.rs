@@ -1,8 +1,8 @@
 //! Whatever objects the API accepts, sound ones beside them are served as if they were not there.
 
-use crate::support::{deployment, World};
+use crate::support::{World, deployment};
 use keelstone_client::{DynamicApi, DynamicObject, Patch, PatchOptions};
-use keelstone_controllers::{common::discovery, ControllersConfig};
+use keelstone_controllers::{ControllersConfig, common::discovery};
 use keelstone_machinery::{gvk::GroupVersionKind, testing::Choices};
 use proptest::prelude::*;
 use serde_json::json;

@@ -8,7 +8,7 @@ use std::{
 use keelstone_client::{ClientResult, DeleteOptions, WriteGuard};
 use keelstone_controllers::ControllersConfig;
 use serde_json::json;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::support::World;
 

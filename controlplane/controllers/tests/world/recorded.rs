@@ -5,7 +5,7 @@ use std::{fs, sync::Arc, time::Duration};
 use futures::future::join_all;
 use keelstone_controllers::ControllersConfig;
 use keelstone_env::{Env, WallClock};
-use keelstone_parity::controllers::{Cluster, Recorded, INTENDED};
+use keelstone_parity::controllers::{Cluster, INTENDED, Recorded};
 use tokio::time::Instant;
 
 use crate::support::World;

@@ -1,7 +1,7 @@
 //! Owners, claims and volumes that are deleted while others need them, or are made again under the same name.
 
 use keelstone_client::{DeleteOptions, Propagation};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     kinds::{start, template},

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use keelstone_client::{DeleteOptions, DynamicObject, Patch, PatchOptions};
 use keelstone_machinery::gvk::GroupVersionResource;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
     kinds::{start, template},
-    support::{deployment, gvr, World, ENDS},
+    support::{ENDS, World, deployment, gvr},
 };
 
 async fn create(world: &World, resource: &str, name: &str, spec: Value) -> Value {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::support::{deployment, World};
+use crate::support::{World, deployment};
 
 const LONG: Duration = Duration::from_secs(60);
 

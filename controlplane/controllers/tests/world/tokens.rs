@@ -6,9 +6,9 @@ use k8s_openapi::api::core::v1::Secret;
 use keelstone_access::authn::token_use::{Day, INVALID_SINCE, LAST_USED};
 use keelstone_client::DeleteOptions;
 use keelstone_controllers::{AccountKey, ControllersConfig};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::support::{World, TOKEN_KEY};
+use crate::support::{TOKEN_KEY, World};
 
 async fn start() -> World {
     let world = World::start().await;

@@ -5,8 +5,8 @@ use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io,
     sync::{
-        atomic::{AtomicU64, Ordering::Relaxed},
         Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -15,16 +15,16 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Node, NodeSystemInfo};
 use keelstone_client::{Client, Patch, PatchOptions};
 use keelstone_controllers::{
+    ControllersConfig,
     load_balancer::{
-        plan::{ANNOUNCED_BY, ANNOUNCES},
         LoadBalancerConfig,
+        plan::{ANNOUNCED_BY, ANNOUNCES},
     },
     node_reachability::plan::UNREACHABLE,
-    ControllersConfig,
 };
 use keelstone_env::{BoxedIo, Listener, Net};
-use serde_json::{json, Value};
-use tokio::time::{sleep, Instant};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use crate::support::World;
 

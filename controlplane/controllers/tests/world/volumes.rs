@@ -1,11 +1,11 @@
 //! What claims and volumes show in their statuses, and what becomes of a volume without its claim.
 
 use keelstone_client::DeleteOptions;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     kinds::{start, template},
-    support::{World, ENDS},
+    support::{ENDS, World},
 };
 
 const CLAIMS: &str = "persistentvolumeclaims";

@@ -17,10 +17,10 @@ use keelstone_parity::{
     controllers::Churn,
 };
 use keelstone_world::SeededRandom;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::support::{deployment, World};
+use crate::support::{World, deployment};
 
 /// The programs of one cluster.
 const PROGRAMS: u32 = 140;

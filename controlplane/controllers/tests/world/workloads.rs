@@ -2,17 +2,17 @@
 
 use std::{
     sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use crate::support::{deployment, World};
+use crate::support::{World, deployment};
 use keelstone_client::{DeleteOptions, Propagation};
-use keelstone_controllers::{constants::REQUESTS_PER_KEY_MAX, ControllersConfig};
-use serde_json::{json, Value};
-use tokio::time::{sleep, Instant};
+use keelstone_controllers::{ControllersConfig, constants::REQUESTS_PER_KEY_MAX};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 fn config() -> ControllersConfig {
     ControllersConfig { root_ca: "CERTIFICATE".into(), ..ControllersConfig::default() }

@@ -16,8 +16,8 @@ use super::{
     objects,
 };
 use crate::{
-    record::{store::RecordStore, Issued, Record},
     Error, FAILURES_PER_WARNING, RETRY_PAUSE,
+    record::{Issued, Record, store::RecordStore},
 };
 
 /// The reason of the conditions that this task adds to requests.

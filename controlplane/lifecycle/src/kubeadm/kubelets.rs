@@ -18,9 +18,10 @@ use keelstone_pki::AltNames;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Error,
     plan::{self, Machine},
-    record::{Issued, Record, CERTIFICATES_MAX},
-    refuse, Error,
+    record::{CERTIFICATES_MAX, Issued, Record},
+    refuse,
 };
 
 /// The group of the tokens that `kubeadm token create` makes.

@@ -1,6 +1,6 @@
 //! The objects that `kubeadm init` would have made for `kubeadm join`: three ConfigMaps, and the rights to read them.
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use ipnet::IpNet;
 use k8s_openapi::api::{
     core::v1::ConfigMap,
@@ -11,13 +11,13 @@ use keelstone_apiserver::constants::GIT_VERSION;
 use keelstone_client::{Client, ClientResult, DeleteOptions, Informer, InformerOptions, Patch, PatchOptions, Store};
 use keelstone_machinery::{codec, gvk::GroupVersionResource};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::kubelets::TOKEN_GROUP;
 use crate::{
-    pki::Authority,
-    record::{store::RecordStore, Record},
     Error,
+    pki::Authority,
+    record::{Record, store::RecordStore},
 };
 
 const PUBLIC: &str = "kube-public";

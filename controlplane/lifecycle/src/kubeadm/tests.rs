@@ -1,17 +1,17 @@
 //! What the record grants to the nodes of kubeadm. `make e2e-kubeadm` runs kubeadm itself.
 
 use k8s_openapi::{
-    api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestSpec},
     ByteString,
+    api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestSpec},
 };
 use keelstone_pki::AltNames;
 
-use super::kubelets::{Purpose, Request, CLIENT_SIGNER, SERVING_SIGNER, TOKEN_GROUP};
+use super::kubelets::{CLIENT_SIGNER, Purpose, Request, SERVING_SIGNER, TOKEN_GROUP};
 use crate::{
-    pki::{subjects, Authority, DAY_S},
+    pki::{Authority, DAY_S, subjects},
     record::{
+        CERTIFICATES_MAX, Issued, Record,
         tests::{admit, caller, founded, now, random, who},
-        Issued, Record, CERTIFICATES_MAX,
     },
 };
 

@@ -7,7 +7,7 @@ use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 use keelstone_store_server::MemberAdmin;
 
 use super::MasterKeys;
-use crate::{plan::STORE_CLIENT_PORT, record::store::RecordStore, Error};
+use crate::{Error, plan::STORE_CLIENT_PORT, record::store::RecordStore};
 
 impl MasterKeys {
     /// The client addresses of the store's members but for one, this master's first.

@@ -10,19 +10,19 @@ use std::{
 use keelstone_env::{Disk, Env};
 use tokio::{
     sync::watch,
-    time::{sleep, Instant},
+    time::{Instant, sleep},
 };
 
-use super::{upgrade, MasterKeys};
+use super::{MasterKeys, upgrade};
 use crate::{
-    config::{ClusterConfig, Section, FILE_BYTES_MAX},
+    Error, FOLLOW_TIME, Role,
+    config::{ClusterConfig, FILE_BYTES_MAX, Section},
     pki::Pki,
     record::{
+        Record,
         config::{Edits, Releases},
         store::RecordStore,
-        Record,
     },
-    Error, Role, FOLLOW_TIME,
 };
 
 /// The section as the record last took it from this master's file, among the master's keys.

@@ -7,9 +7,9 @@ use tokio::{sync::watch, time::sleep};
 
 use super::MasterKeys;
 use crate::{
-    pki::Pki,
-    record::{store::RecordStore, Record},
     Error, FAILURES_PER_WARNING, FOLLOW_TIME, RETRY_PAUSE,
+    pki::Pki,
+    record::{Record, store::RecordStore},
 };
 
 /// How often the wall clock is read while nothing else happens. After a jump the master's certificates may be invalid.

@@ -12,25 +12,25 @@ use std::{
 };
 
 use keelstone_client::{Client, TcpOptions};
-use keelstone_env::{bug::LifecycleBug, following_acceptor, Env, ServerTls, TlsFiles};
+use keelstone_env::{Env, ServerTls, TlsFiles, bug::LifecycleBug, following_acceptor};
 use keelstone_master::Master;
 use tokio::sync::watch;
 
 pub use self::configurator::{ConfigOptions, ConfigReader, Configurator};
 use self::follower::Follower;
 use crate::{
+    Error, Identity, JOIN_PORT, Role,
     kubeadm::approver::Approver,
     kubeconfig::Kubeconfig,
     layout::{BACKUP_KEYS, ENCRYPTION, KUBELET_CA, RECOVERY_KEY},
     pki::{self, Authority, Pki},
-    plan::{Machine, API_PORT},
+    plan::{API_PORT, Machine},
     record::{
-        store::{RecordStore, Seal},
         Issued, Record,
+        store::{RecordStore, Seal},
     },
     service::JoinService,
     tunnel::Tunnels,
-    Error, Identity, Role, JOIN_PORT,
 };
 
 /// The keys of a master of the record.
@@ -61,8 +61,7 @@ impl MasterKeys {
 
     /// The keys of this machine's master.
     pub fn installed(env: &Env) -> Result<Self, Error> {
-        let missing =
-            "run this command on a master. If the master was installed with `keelstone machines` 0.2.0 or earlier, \
+        let missing = "run this command on a master. If the master was installed with `keelstone machines` 0.2.0 or earlier, \
              first reinstall it from a directory that this release generated (docs/guides/upgrade.md)";
         Self::open(env, &Role::Master.pki_dir())?.ok_or_else(|| Error::Usage(missing.into()))
     }

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use keelstone_env::{bug::LifecycleBug, Env};
+use keelstone_env::{Env, bug::LifecycleBug};
 use keelstone_machinery::meta::rfc3339_from_unix;
 
 use crate::{
+    Error,
     config::{FINALIZE_UPGRADE, RELEASE},
     layout::CONFIG_DIR,
     pki::Authority,
     plan::Machine,
-    protocol::{call, Call, Running},
-    record::{config::Releases, Record},
-    Error,
+    protocol::{Call, Running, call},
+    record::{Record, config::Releases},
 };
 
 pub(super) async fn ask(env: &Env, record: &Record) -> Releases {

@@ -9,20 +9,19 @@ use serde::{Deserialize, Serialize};
 
 use super::{Kit, Start, VERSION};
 use crate::{
-    encryption,
+    Error, Role, encryption,
     layout::{ENCRYPTION, RECOVERY_KEY},
     new_secret,
-    pki::{subjects, Authority, Pki, Subject, LIFETIME_S_MAX},
+    pki::{Authority, LIFETIME_S_MAX, Pki, Subject, subjects},
     plan::{Change, Machine, Plan},
     protocol::View,
     record::{
+        Issued, Record, Settings,
         config::Configuration,
         keys::Keys,
         store::Seal,
         tickets::{Network, Ticket},
-        Issued, Record, Settings,
     },
-    Error, Role,
 };
 
 /// The file of the [`Plan`].

@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 
 pub use self::directory::Directory;
 use crate::{
+    Error, Identity, Role,
     config::ClusterConfig,
     plan::Machine,
     protocol::View,
     record::{Record, Settings},
-    Error, Identity, Role,
 };
 
 /// The file of a [`Kit`]: in the machine's directory, and once it is installed among the machine's keys.

@@ -8,14 +8,14 @@ use tempfile::TempDir;
 
 use super::{Directory, Kit, Start};
 use crate::{
+    Error, Role,
     layout::ENCRYPTION,
-    pki::{cluster::is_same_cluster, subjects, Authority, Pki, DAY_S, VALID_S},
+    pki::{Authority, DAY_S, Pki, VALID_S, cluster::is_same_cluster, subjects},
     plan::{self, Imported, Machine, Plan, PlanRequest},
     record::{
-        tests::{admit, caller, now, random, rotate, take_step, who, Master},
         Issued, Record, Revoked,
+        tests::{Master, admit, caller, now, random, rotate, take_step, who},
     },
-    Error, Role,
 };
 
 /// Each has a certificate and its key, in the forms that kubeadm writes. Neither may sign revocation lists.
@@ -203,12 +203,13 @@ fn a_ticket_that_cannot_work_names_the_next_step() {
     assert!(refusal(&mut record, &site.call(endpoint).unwrap()["m1"]).contains("pose as the API"));
     record.begin_rotation(random(), now()).unwrap();
     assert!(refusal(&mut record, &later["w5"]).contains("keelstone token"));
-    assert!(site
-        .call(request(&["kubernetes=10.0.0.26"]))
-        .err()
-        .unwrap()
-        .to_string()
-        .contains("a name of the cluster's API"));
+    assert!(
+        site.call(request(&["kubernetes=10.0.0.26"]))
+            .err()
+            .unwrap()
+            .to_string()
+            .contains("a name of the cluster's API")
+    );
 }
 
 #[test]

@@ -2,10 +2,10 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
 use keelstone_client::{ListOptions, Object};
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use super::wait::PROGRESS_PERIOD;
-use crate::{kubeadm::objects, master::MasterKeys, record::Record, refuse, Error, Host, FOLLOW_TIME};
+use crate::{Error, FOLLOW_TIME, Host, kubeadm::objects, master::MasterKeys, record::Record, refuse};
 
 /// Within this time after its certificates have changed, an agent gives all its pods new tokens.
 const TOKEN_RENEWAL_TIME: Duration = Duration::from_secs(25);

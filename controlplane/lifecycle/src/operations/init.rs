@@ -4,19 +4,18 @@ use keelstone_env::Env;
 use tokio::time::timeout;
 
 use super::{
-    installation::{has_data, keys_of, known, move_master, occupied, Wanted},
+    installation::{Wanted, has_data, keys_of, known, move_master, occupied},
     wait,
 };
 use crate::{
-    encryption,
+    Error, Host, Identity, Role, encryption,
     master::MasterKeys,
     new_secret,
     plan::{self, PlanRequest},
     record::{
-        store::{Seal, RECORD},
         Record, Settings,
+        store::{RECORD, Seal},
     },
-    Error, Host, Identity, Role,
 };
 
 const COMMAND: &str = "init";

@@ -11,12 +11,12 @@ use keelstone_store_server::{has_log, log_dir};
 
 use super::wait::{self, retry};
 use crate::{
+    Error, Host, Identity, Role,
     layout::{BACKUP_DIR, REPLACED_DIR},
     master::MasterKeys,
-    pki::{cluster::is_same_cluster, subjects, Pki},
+    pki::{Pki, cluster::is_same_cluster, subjects},
     plan::Machine,
     record::store::RECORD,
-    Error, Host, Identity, Role,
 };
 
 /// The name and the address that a command was given. By default a machine keeps those that it has.
@@ -41,9 +41,9 @@ impl Wanted {
             // Not the default address: a copy of a machine's disk would take its original's place.
             (None, Some(Identity { machine, role, .. })) => {
                 return Err(Error::Usage(format!(
-                "this machine is the {role} {} at {}, but no longer has that address: pass its new one as --address",
-                machine.name, machine.address
-            )))
+                    "this machine is the {role} {} at {}, but no longer has that address: pass its new one as --address",
+                    machine.name, machine.address
+                )));
             }
             // On the master that holds the virtual IP, packets to that address have it as their source too.
             (None, None) => match Identity::read(&keys_of(host, Role::Master))? {

@@ -1,19 +1,19 @@
 use serde::de::DeserializeOwned;
 
 use super::{
-    installation::{check_cluster, has_data, keys_of, known, move_master, set_master_aside, Wanted},
+    installation::{Wanted, check_cluster, has_data, keys_of, known, move_master, set_master_aside},
     wait::{self, peer_url, retry},
 };
 use crate::{
+    Error, Host, Identity, Role,
     master::MasterKeys,
     new_secret,
     pki::{Authority, Pki},
     plan::Machine,
-    protocol::{call, Call, Welcome},
-    record::{keys::ca_hashes, store::Seal, Record, Settings},
+    protocol::{Call, Welcome, call},
+    record::{Record, Settings, keys::ca_hashes, store::Seal},
     refuse,
     worker::WorkerKeys,
-    Error, Host, Identity, Role,
 };
 
 const COMMAND: &str = "join";

@@ -1,6 +1,6 @@
 use tokio::time::sleep;
 
-use crate::{kubeadm::objects, master::MasterKeys, record::Record, refuse, Error, FOLLOW_TIME};
+use crate::{Error, FOLLOW_TIME, kubeadm::objects, master::MasterKeys, record::Record, refuse};
 
 /// Lets `kubeadm join` add nodes.
 pub async fn enable_kubeadm(keys: &MasterKeys) -> Result<Record, Error> {

@@ -15,11 +15,11 @@ mod wait;
 pub use self::{
     certificates::{change_names, rotate},
     init::init,
-    install::{installed_kit, prepare_install, Installation},
+    install::{Installation, installed_kit, prepare_install},
     installation::Wanted,
-    join::{join, JoinRequest},
+    join::{JoinRequest, join},
     kubeadm::{disable_kubeadm, enable_kubeadm},
-    remove::{remove, Removed},
-    restore::{restore, RestoreRequest, Source},
+    remove::{Removed, remove},
+    restore::{RestoreRequest, Source, restore},
     token::{default_ttl, join_line, revoke_tokens},
 };

@@ -3,10 +3,11 @@ use keelstone_client::{DeleteOptions, ListOptions};
 use tokio::time::sleep;
 
 use crate::{
+    Error, FOLLOW_TIME, Host, Role,
     master::MasterKeys,
     plan::{Machine, STORE_PEER_PORT},
     record::Revoked,
-    refuse, Error, Host, Role, FOLLOW_TIME,
+    refuse,
 };
 
 /// How many pods an error names.

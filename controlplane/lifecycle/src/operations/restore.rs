@@ -8,23 +8,24 @@ use keelstone_store_server::{InitialMember, Restore, StoreConfig};
 
 use super::{
     installation::{
-        check_cluster, has_data, has_files, keys_of, known, remove_dir, rename, replaced_masters, set_master_aside,
-        Wanted,
+        Wanted, check_cluster, has_data, has_files, keys_of, known, remove_dir, rename, replaced_masters,
+        set_master_aside,
     },
     wait::{self, peer_url},
 };
 use crate::{
+    Error, Host, Identity, Role,
     layout::{BACKUP_DIR, BACKUP_KEYS, DATA_DIR, DOWNLOAD_DIR, ENCRYPTION, RESTORE_DIR},
     master::MasterKeys,
     new_secret,
     pki::{Authority, Pki},
     plan::STORE_PEER_PORT,
-    protocol::{call, Call},
+    protocol::{Call, call},
     record::{
-        store::{Seal, RECORD},
         Record,
+        store::{RECORD, Seal},
     },
-    recovery, refuse, Error, Host, Identity, Role,
+    recovery, refuse,
 };
 
 /// Puts the restored record above any that a lost master may have written since the backup.
@@ -162,7 +163,7 @@ async fn prepare(host: &dyn Host, request: &RestoreRequest, who: &Identity, stag
             return refuse(format!(
                 "{error}: pass a file that has their key as --encryption-provider-config, start any KMS plugin that it \
                  names, or pass --allow-unreadable to restore the rest"
-            ))
+            ));
         }
         Ok(()) => {}
     }

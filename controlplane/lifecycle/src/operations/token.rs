@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::JoinRequest;
-use crate::{master::MasterKeys, new_secret, record::Record, Error, Role};
+use crate::{Error, Role, master::MasterKeys, new_secret, record::Record};
 
 /// How long machines can join with a token. A master's token gives all keys of the cluster.
 pub fn default_ttl(role: Role) -> Duration {

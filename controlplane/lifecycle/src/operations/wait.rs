@@ -4,12 +4,13 @@ use std::{future::Future, time::Duration};
 
 use keelstone_env::ClientTls;
 use keelstone_store_server::{MemberAdmin, StoreError};
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use crate::{
+    Error, Host, RETRY_PAUSE, Role,
     master::MasterKeys,
-    plan::{Machine, API_PORT, STORE_PEER_PORT},
-    refuse, Error, Host, Role, RETRY_PAUSE,
+    plan::{API_PORT, Machine, STORE_PEER_PORT},
+    refuse,
 };
 
 /// How long a step is tried again, while masters elect a leader or admit another master.

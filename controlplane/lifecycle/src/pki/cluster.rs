@@ -3,7 +3,7 @@
 use keelstone_env::Random;
 use x509_parser::{certificate::X509Certificate, prelude::FromDer};
 
-use super::{first_certificate, BACKDATED_S};
+use super::{BACKDATED_S, first_certificate};
 
 const ID_PREFIX: &str = "keelstone:cluster:";
 
@@ -42,7 +42,7 @@ pub(crate) fn is_same_cluster(one: &str, other: &str) -> bool {
 mod tests {
     use super::*;
     use crate::{
-        pki::{authority_params, new_key, Authority, VALID_S},
+        pki::{Authority, VALID_S, authority_params, new_key},
         record::{
             keys::Keys,
             tests::{founded, now, random, rotate},

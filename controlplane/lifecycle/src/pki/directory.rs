@@ -6,7 +6,7 @@ use std::{
 use keelstone_env::Env;
 use keelstone_pki::Request;
 
-use super::{authority_params, new_key, sign, Authority, Cluster, PkiError, Subject, VALID_S};
+use super::{Authority, Cluster, PkiError, Subject, VALID_S, authority_params, new_key, sign};
 
 /// A directory of keys and certificates.
 #[derive(Clone)]

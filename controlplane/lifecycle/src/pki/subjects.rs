@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use keelstone_access::authz::removed::{INGRESS_USER_PREFIX, WORKER_GROUP_PREFIX};
 
-use super::{first_certificate, hosts_of, Authority, Subject};
+use super::{Authority, Subject, first_certificate, hosts_of};
 
 /// The organization of the masters' server certificates.
 pub const MASTERS_GROUP: &str = "keelstone:masters";

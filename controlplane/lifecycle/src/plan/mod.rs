@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::check::check;
 pub use self::{
     check::SERVICE_RANGE,
-    ranges::{dns_address_in, Ranges},
+    ranges::{Ranges, dns_address_in},
 };
 use crate::config::ClusterConfig;
 
@@ -119,7 +119,7 @@ pub struct Imported {
 /// Ranges of addresses as people write them.
 pub mod text {
     use ipnet::IpNet;
-    use serde::{de::Error, Deserialize, Deserializer, Serializer};
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
     pub fn serialize<S: Serializer>(range: &IpNet, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(range)

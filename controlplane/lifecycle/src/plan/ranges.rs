@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use keelstone_apiserver::constants::DNS_ADDRESS_INDEX;
 use serde::{Deserialize, Serialize};
 
-use super::{text, Plan, Worker, NODE_PREFIX_V4, NODE_PREFIX_V6, SERVICE_RANGE};
+use super::{NODE_PREFIX_V4, NODE_PREFIX_V6, Plan, SERVICE_RANGE, Worker, text};
 
 /// Cluster DNS has the tenth address of the Services' range, so that must not be smaller than this.
 const SERVICE_PREFIX_V4_MAX: u8 = 27;
@@ -115,7 +115,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::plan::{join, Machine, PlanRequest};
+    use crate::plan::{Machine, PlanRequest, join};
 
     fn plan(services: &str, pods: &str, workers: u8) -> Result<Plan, String> {
         let parse = |text: &str| text.split_terminator(',').map(|one| one.parse().unwrap()).collect::<Vec<IpNet>>();

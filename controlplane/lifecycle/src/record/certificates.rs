@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keelstone_env::Random;
 
 use super::{Issued, Record, Settings};
-use crate::{pki::Authority, plan::Machine, refuse, Error, Role};
+use crate::{Error, Role, pki::Authority, plan::Machine, refuse};
 
 /// The valid certificates of one worker. It gets no more until some have expired, or the CA is rotated.
 pub(crate) const CERTIFICATES_MAX: usize = 48;

@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Record;
 use crate::{
-    config::{self, minor_release, values, ClusterConfig, Section, FINALIZE_UPGRADE, RELEASE},
+    Error, Role,
+    config::{self, ClusterConfig, FINALIZE_UPGRADE, RELEASE, Section, minor_release, values},
     plan::{self, Plan},
-    refuse, Error, Role,
+    refuse,
 };
 
 /// The size of the configuration, as JSON. An edit that would exceed it is refused.
@@ -113,7 +114,7 @@ impl Record {
                 return refuse(format!(
                     "the cluster can still go back to a release without this section: add `{FINALIZE_UPGRADE}: \
                      {RELEASE}` to it"
-                ))
+                ));
             }
             Some(words) => flags.insert(key.to_owned(), words.to_vec()),
         };

@@ -7,17 +7,17 @@ mod existing;
 
 use std::collections::BTreeSet;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_env::{bug::LifecycleBug, Random};
-use keelstone_pki::{certificates, Request};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use keelstone_env::{Random, bug::LifecycleBug};
+use keelstone_pki::{Request, certificates};
 use serde::{Deserialize, Serialize};
 use x509_parser::{certificate::X509Certificate, prelude::FromDer};
 
 use super::forget_expired;
 use crate::{
-    hash,
-    pki::{self, cluster::Cluster, Authority, PkiError, Subject, BACKDATED_S, DAY_S, LIFETIME_S_MAX, VALID_S},
-    refuse, Error,
+    Error, hash,
+    pki::{self, Authority, BACKDATED_S, DAY_S, LIFETIME_S_MAX, PkiError, Subject, VALID_S, cluster::Cluster},
+    refuse,
 };
 
 /// A rotation begins automatically this long before the CAs expire.
@@ -210,7 +210,7 @@ impl Keys {
     pub fn advance(&mut self, random: &dyn Random, now: i64) -> Result<(), Error> {
         match self.other.take() {
             None if self.current.not_after_unix_s - now < ROTATED_BEFORE_END_S => {
-                return self.begin_rotation(random, now)
+                return self.begin_rotation(random, now);
             }
             None => return Ok(()),
             Some(next) if next.number > self.current.number => {

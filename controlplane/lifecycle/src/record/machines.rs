@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use ipnet::IpNet;
 
-use super::{tickets::Ticket, Enrolment, Issued, Record};
+use super::{Enrolment, Issued, Record, tickets::Ticket};
 use crate::{
-    hash,
+    Error, Identity, Role, hash,
     plan::{self, Machine, PlanRequest},
-    refuse, Error, Identity, Role,
+    refuse,
 };
 
 /// What a master knows about a call of a machine that wants to join.

@@ -20,12 +20,12 @@ use keelstone_env::Random;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    certificates::{forget_expired, CERTIFICATES_MAX},
+    certificates::{CERTIFICATES_MAX, forget_expired},
     machines::Caller,
 };
 use self::{config::Configuration, keys::Keys, tickets::Tickets};
 pub use self::{keys::Issued, machines::Revoked, settings::Settings};
-use crate::{hash, kubeadm::kubelets::Kubelets, plan::Machine, refuse, Error, Identity, Role};
+use crate::{Error, Identity, Role, hash, kubeadm::kubelets::Kubelets, plan::Machine, refuse};
 
 /// The format of the record (docs/formats.md).
 const VERSION: u32 = 1;

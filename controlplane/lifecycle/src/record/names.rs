@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use keelstone_machinery::validation::dns1123_subdomain;
 
 use super::Record;
-use crate::{plan::Machine, refuse, Error, Role};
+use crate::{Error, Role, plan::Machine, refuse};
 
 /// Each is in two certificates of every master.
 pub(super) const ADDED_NAMES_MAX: usize = 64;

@@ -7,9 +7,9 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    pki::{subjects, Subject},
-    plan::{Machine, Plan, API_PORT},
     Role,
+    pki::{Subject, subjects},
+    plan::{API_PORT, Machine, Plan},
 };
 
 const RENEWAL_PERIOD_S_MAX: u64 = 3_600;

@@ -11,7 +11,7 @@ use keelstone_store_client::{EtcdKv, KvError};
 use tokio::sync::Mutex;
 
 use super::Record;
-use crate::{layout::RECOVERY_KEY, pki::Pki, Error};
+use crate::{Error, layout::RECOVERY_KEY, pki::Pki};
 
 /// Outside the API server's keys: no permission of Kubernetes reads it.
 pub(crate) const STORE_KEY: &str = "/keelstone/record";

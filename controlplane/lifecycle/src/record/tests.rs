@@ -2,24 +2,24 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::LazyLock};
 
-use keelstone_env::{following_acceptor, ClientTls, Env, Random, ServerTls};
+use keelstone_env::{ClientTls, Env, Random, ServerTls, following_acceptor};
 use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::{
+    CERTIFICATES_MAX, Caller, Issued, RECORD_BYTES_MAX, Record, Revoked, Settings,
     certificates::RENEWALS_KEPT,
     keys::{CROSS_CERTIFICATES_MAX, REVOCATIONS_KEPT},
     names::ADDED_NAMES_MAX,
     store::Seal,
-    Caller, Issued, Record, Revoked, Settings, CERTIFICATES_MAX, RECORD_BYTES_MAX,
 };
 use crate::{
+    Error, Identity, Role,
     master::MasterKeys,
     new_secret,
-    pki::{subjects, Authority, Pki, DAY_S, VALID_S},
+    pki::{Authority, DAY_S, Pki, VALID_S, subjects},
     plan::{self, Machine},
-    protocol::{self, View, CALL_BYTES_MAX},
-    Error, Identity, Role,
+    protocol::{self, CALL_BYTES_MAX, View},
 };
 
 static ENV: LazyLock<Env> = LazyLock::new(Env::os);
@@ -169,11 +169,9 @@ fn a_worker_gets_only_its_own_certificates_and_only_so_many() {
     let grouped = crate::pki::Subject { organization: Some("system:masters".into()), ..own };
     for subject in [wider, grouped, subjects::worker("w2", worker.machine.address).remove(0)] {
         let requests = BTreeMap::from([("w1".to_owned(), subject.new_request(random()).unwrap().1)]);
-        assert!(record
-            .sign(&worker.machine, &requests, random(), now())
-            .unwrap_err()
-            .to_string()
-            .contains("is not for"));
+        assert!(
+            record.sign(&worker.machine, &requests, random(), now()).unwrap_err().to_string().contains("is not for")
+        );
     }
     let admin = BTreeMap::from([("admin".to_owned(), subjects::clients()[0].new_request(random()).unwrap().1)]);
     assert!(record.sign(&worker.machine, &admin, random(), now()).unwrap().is_empty());
@@ -302,11 +300,13 @@ fn a_full_record_takes_no_machine_but_lets_one_go() {
     admit(&mut record, "w1=10.0.0.21");
     record.encryption = " ".repeat(RECORD_BYTES_MAX - record.to_json().len());
     let new = who("w2=10.0.0.22");
-    assert!(record
-        .admit(&new, &caller(Some("worker"), new.machine.address, now()))
-        .unwrap_err()
-        .to_string()
-        .contains("full"));
+    assert!(
+        record
+            .admit(&new, &caller(Some("worker"), new.machine.address, now()))
+            .unwrap_err()
+            .to_string()
+            .contains("full")
+    );
     assert!(record.add_token("more", Role::Worker, now()).is_err());
     record.remove("w1", now()).unwrap();
 }

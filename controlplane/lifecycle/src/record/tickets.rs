@@ -6,16 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 
-use super::{keys::Keys, Caller, Issued, Record, Settings, VERSION};
+use super::{Caller, Issued, Record, Settings, VERSION, keys::Keys};
 use crate::{
-    hash,
+    Error, Identity, Role, hash,
     pki::Authority,
     plan::{Machine, Plan, PlanRequest},
-    refuse, Error, Identity, Role,
+    refuse,
 };
 
 /// Tells a ticket from the tokens of `keelstone token`.

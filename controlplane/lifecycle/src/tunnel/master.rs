@@ -13,16 +13,17 @@ use async_trait::async_trait;
 use keelstone_env::{BoxedIo, ClientTls, Env, Listener, Net};
 use tokio::{
     io::AsyncReadExt,
-    sync::{watch, Notify},
-    time::{timeout, Instant},
+    sync::{Notify, watch},
+    time::{Instant, timeout},
 };
 
-use super::{owner_of, CONNECTED, IDLE_CONNECTIONS, OPEN_TIME_MAX, REFUSED, USABLE_TIME};
+use super::{CONNECTED, IDLE_CONNECTIONS, OPEN_TIME_MAX, REFUSED, USABLE_TIME, owner_of};
 use crate::{
-    pki::{subjects, Authority},
+    Error, Identity, Role,
+    pki::{Authority, subjects},
     protocol,
     record::Record,
-    refuse, Error, Identity, Role,
+    refuse,
 };
 
 /// The idle connections that are kept of one worker, with those that it is replacing. The oldest is closed.

@@ -13,26 +13,25 @@ use keelstone_env::{
     WallClock,
 };
 use tokio::{
-    io::{duplex, AsyncReadExt, AsyncWriteExt},
-    sync::{oneshot, watch, Semaphore},
-    time::{sleep, Instant},
+    io::{AsyncReadExt, AsyncWriteExt, duplex},
+    sync::{Semaphore, oneshot, watch},
+    time::{Instant, sleep},
 };
 
 use super::{
-    keep_tunnels,
+    CONNECTED, FAILED, OPEN_TIME_MAX, Tunnels, USABLE_TIME, keep_tunnels,
     master::PARKED_MAX,
-    worker::{Link, CONNECTIONS_MAX},
-    Tunnels, CONNECTED, FAILED, OPEN_TIME_MAX, USABLE_TIME,
+    worker::{CONNECTIONS_MAX, Link},
 };
 use crate::{
+    Error, Identity, JOIN_PORT,
     pki::subjects::MASTERS_GROUP,
-    protocol::{self, Call, View, CALL_BYTES_MAX},
+    protocol::{self, CALL_BYTES_MAX, Call, View},
     record::{
-        tests::{admit, founded, now, who},
         Record,
+        tests::{admit, founded, now, who},
     },
     worker::Known,
-    Error, Identity, JOIN_PORT,
 };
 
 const CLOSED_PORT: u16 = 1;

@@ -9,19 +9,19 @@ use std::{
 };
 
 use futures::future::join_all;
-use keelstone_env::{bug::LifecycleBug, BoxedIo, Env};
+use keelstone_env::{BoxedIo, Env, bug::LifecycleBug};
 use tokio::{
-    io::{copy_bidirectional, AsyncWriteExt},
-    sync::{oneshot, watch, Semaphore},
+    io::{AsyncWriteExt, copy_bidirectional},
+    sync::{Semaphore, oneshot, watch},
     time::{sleep, timeout},
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{owner_of, CONNECTED, FAILED, IDLE_CONNECTIONS, IDLE_TIME_MAX, OPEN_TIME_MAX, REFUSED, REPLACE_AFTER};
+use super::{CONNECTED, FAILED, IDLE_CONNECTIONS, IDLE_TIME_MAX, OPEN_TIME_MAX, REFUSED, REPLACE_AFTER, owner_of};
 use crate::{
-    protocol::{self, Call, CALL_BYTES_MAX},
-    worker::Known,
     Error, RETRY_PAUSE,
+    protocol::{self, CALL_BYTES_MAX, Call},
+    worker::Known,
 };
 
 /// The connections of all masters to one worker, idle or in use. At the limit, masters' calls wait and then fail.

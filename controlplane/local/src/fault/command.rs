@@ -10,15 +10,14 @@ use clap::{Args, Subcommand};
 use keelstone_env::TLS_FILES_INTERVAL;
 
 use super::{
-    kernel,
+    MASTER_FLAG, kernel,
     list::{self, Fault, Hosts, Links},
-    MASTER_FLAG,
 };
 use crate::{
+    DEFAULT_DIR, Error,
     commands::{entered, existing},
     process::Processes,
     spec::ClusterSpec,
-    Error, DEFAULT_DIR,
 };
 
 /// Each slow link may take a process on every host.

@@ -13,7 +13,7 @@ use super::{
     list::Fault,
     rules::{delay_device, filters},
 };
-use crate::{network, process::Processes, rootless, spec::ClusterSpec, Error};
+use crate::{Error, network, process::Processes, rootless, spec::ClusterSpec};
 
 /// In the names of the processes that delay packets.
 const DELAY_MARK: &str = "-delay-";

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use keelstone_env::{unusable_file, Env};
+use keelstone_env::{Env, unusable_file};
 use serde::{Deserialize, Serialize};
 
 pub type Hosts = BTreeSet<String>;

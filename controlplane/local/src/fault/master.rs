@@ -4,11 +4,11 @@ use std::{io, net::IpAddr, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use ipnet::IpNet;
-use keelstone_env::{follow_files, BoxedIo, DiskFile, Env, FileHooks, Listener, Net};
+use keelstone_env::{BoxedIo, DiskFile, Env, FileHooks, Listener, Net, follow_files};
 use tokio::{net::TcpSocket, sync::watch};
 
 use super::list::{self, Fault};
-use crate::{commands::existing, Error};
+use crate::{Error, commands::existing};
 
 /// The flag of `keelstone server` that names the cluster's folder.
 pub const MASTER_FLAG: &str = "--faults-of";

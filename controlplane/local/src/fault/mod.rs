@@ -9,9 +9,9 @@ mod master;
 mod rules;
 mod running;
 
-pub use command::{delay_ms, run, FaultArguments};
+pub use command::{FaultArguments, delay_ms, run};
 pub(crate) use command::{keep, remove_all};
 pub use kernel::delay_packets;
 pub(crate) use master::MASTER_FLAG;
-pub use master::{follow, FollowedFaults};
+pub use master::{FollowedFaults, follow};
 pub use running::{FaultKind, Injected, RunningCluster};

@@ -12,10 +12,10 @@ use keelstone_lifecycle::pki::Pki;
 use nix::sys::signal::Signal;
 
 use super::{
-    command::{change, check_running, LinkArguments, NewFault, FOLLOW_TIME},
+    command::{FOLLOW_TIME, LinkArguments, NewFault, change, check_running},
     list::Fault,
 };
-use crate::{commands::existing, flags::PERTURBATION_FLAG, process::Processes, ready, spec::ClusterSpec, Error};
+use crate::{Error, commands::existing, flags::PERTURBATION_FLAG, process::Processes, ready, spec::ClusterSpec};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]

@@ -13,16 +13,16 @@ use std::{
 use clap::Args;
 use keelstone_agent::containerd;
 use nix::{
-    sched::{setns, CloneFlags},
+    sched::{CloneFlags, setns},
     unistd::geteuid,
 };
 
 use super::holder;
 use crate::{
-    commands::{entered, stop, ClusterArguments},
+    Error,
+    commands::{ClusterArguments, entered, stop},
     process::Processes,
     spec::ClusterSpec,
-    Error,
 };
 
 /// The process that listens on the machine's port for the load balancer.

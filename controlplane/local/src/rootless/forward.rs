@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::join;
-use crate::{commands::existing, ClusterArguments, Error};
+use crate::{ClusterArguments, Error, commands::existing};
 
 /// Later connections wait. Each takes two of the 1,024 files that a process may usually open.
 const CONNECTIONS_MAX: usize = 500;

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{process::Processes, Error};
+use crate::{Error, process::Processes};
 
 pub const NAME: &str = "namespaces";
 const COMMAND: [&str; 2] = ["sleep", "infinity"];

@@ -12,11 +12,11 @@ mod containers;
 mod forward;
 mod holder;
 
-pub(crate) use containers::{check_user, is_outside, join, remove_files, start, FORWARDER};
-pub use containers::{enter, shell, ShellArguments};
+pub(crate) use containers::{FORWARDER, check_user, is_outside, join, remove_files, start};
+pub use containers::{ShellArguments, enter, shell};
 pub use forward::forward;
 
-use crate::{process::Processes, Error};
+use crate::{Error, process::Processes};
 
 const PROCESS_NAMESPACES: [&str; 3] = ["--map-root-user", "--mount", "--propagation=slave"];
 

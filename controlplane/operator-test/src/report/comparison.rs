@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use similar::{capture_diff_slices, Algorithm, DiffTag};
+use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use crate::{
+    Baseline, Recording,
     fields::flatten,
     recording::{Entry, Lane, Write},
-    Baseline, Recording,
 };
 
 /// For each field that a write has changed, its old and its new value.
@@ -97,7 +97,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{recording::Change, Point};
+    use crate::{Point, recording::Change};
 
     /// A run of these writes of ConfigMaps, as name and value. The name `fault` is a fault.
     fn run(writes: &[(&str, &str)]) -> Recording {

@@ -3,9 +3,9 @@ use super::{
     describe, escape, summary, word,
 };
 use crate::{
+    Finding, Outcome, Recording, Results,
     fields::shorten,
     recording::{Entry, Lane},
-    Finding, Outcome, Recording, Results,
 };
 
 const STYLE: &str = "\

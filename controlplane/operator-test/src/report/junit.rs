@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{count, describe, escape, word, FAILED, NOT_REACHED, UNCONFIRMED};
+use super::{FAILED, NOT_REACHED, UNCONFIRMED, count, describe, escape, word};
 use crate::{Outcome, Verdict, Violation};
 
 /// One test case for each plan that was run.

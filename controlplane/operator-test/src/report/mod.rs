@@ -62,8 +62,8 @@ fn escape(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::{
-        recording::{Entry, Lane},
         Fault, Finding, Kind, Point, Recording, Results, Violation,
+        recording::{Entry, Lane},
     };
 
     #[test]

@@ -1,10 +1,10 @@
 //! The run's CA. It also stands in for cert-manager.
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_env::ServerTls;
 use keelstone_machinery::meta;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::shipped::items;
 

@@ -3,10 +3,10 @@
 use std::{error::Error, sync::Arc};
 
 use bytes::Bytes;
-use futures::{future::try_join_all, StreamExt};
+use futures::{StreamExt, future::try_join_all};
 use http_body_util::Full;
 use keelstone_access::User;
-use keelstone_apiserver::{constants::FLOW_STATUS_MANAGER, ApiServer, ApiServerConfig, LocalService, RunningApiServer};
+use keelstone_apiserver::{ApiServer, ApiServerConfig, LocalService, RunningApiServer, constants::FLOW_STATUS_MANAGER};
 use keelstone_client::{Client, InProcess};
 use keelstone_engine::MemEngine;
 use keelstone_env::{Env, ServerTls};
@@ -18,13 +18,13 @@ use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreServ
 use serde_json::Value;
 
 use super::{
+    ControlPlane, Run,
     certificates::Ca,
     sandbox::{OperatorNet, SCRATCH},
-    ControlPlane, Run,
 };
 use crate::{
     constants::{FIRST_REVISION_MAX, POLL_INTERVAL},
-    recording::{key, Change},
+    recording::{Change, key},
     shipped::is_operator,
 };
 

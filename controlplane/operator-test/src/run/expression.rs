@@ -2,7 +2,7 @@
 
 use keelstone_cel::{Env, Inputs, Program, Type, Value};
 
-use crate::recording::{objects, plural, Change};
+use crate::recording::{Change, objects, plural};
 
 pub struct Expression {
     pub text: String,

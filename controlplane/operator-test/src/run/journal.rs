@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 use super::clock::Clock;
 use crate::{
+    Fault, Kind, Plan, Point, Recording,
     constants::{CHANGES_MAX, TIMELINE_ENTRIES_MAX},
     fields::difference,
     recording::{Change, Entry, Event, Lane, Write},
-    Fault, Kind, Plan, Point, Recording,
 };
 
 pub struct Journal {

@@ -30,8 +30,8 @@ use tokio::sync::{mpsc, watch::Sender};
 pub use self::sandbox::in_sandbox;
 use self::{cluster::Cluster, journal::Journal, operator::Command, proxy::Gate};
 use crate::{
-    constants::{STALL_MAX, TICK_MAX, VOID},
     Job, Recording, Violation,
+    constants::{STALL_MAX, TICK_MAX, VOID},
 };
 
 /// What the controllers, the scheduler and the hollow nodes are started with.

@@ -4,7 +4,7 @@ use http::Method;
 use keelstone_client::{ClientError, ClientResult};
 use keelstone_machinery::{gvk::GroupResource, meta, percent, status::ApiStatus};
 use keelstone_runtime::claims::NODE_FOLDERS;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::Run;
 use crate::{

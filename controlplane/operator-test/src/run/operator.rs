@@ -8,11 +8,11 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::{process::Process, Run, Stop};
+use super::{Run, Stop, process::Process};
 use crate::{
+    Violation,
     constants::{LOG_BYTES_MAX, RESTART_PAUSE},
     recording::Lane,
-    Violation,
 };
 
 const LOG: &str = "/run/operator.log";

@@ -2,27 +2,26 @@
 
 use std::{collections::BTreeMap, io, net::Ipv4Addr, path::Path, process::Stdio};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
-    io::{copy_bidirectional, AsyncWriteExt},
+    io::{AsyncWriteExt, copy_bidirectional},
     net::{TcpListener, TcpStream},
     process::{Child, Command},
     time::sleep,
 };
 
 use super::{
-    connections,
+    Run, Stop, connections,
     operator::{append_to_log, last_words},
     process::without_proxies,
     root::View,
     sandbox::on_own_thread,
-    Run, Stop,
 };
 use crate::{
+    Violation,
     constants::{CONNECTIONS_MAX, SLOW_POLL_INTERVAL},
     fields::shorten,
     recording::{objects, plural},
-    Violation,
 };
 
 impl Run {

@@ -4,17 +4,16 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use http::Method;
 use keelstone_agent::{
-    parse_taint,
+    Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings, parse_taint,
     runtime::{ContainerSpec, HollowMachine, HollowRuntime},
-    Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings,
 };
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::Run;
 use crate::{
-    shipped::{items, Shipped, NODE},
     Kind,
+    shipped::{NODE, Shipped, items},
 };
 
 /// Not the range of any other node.

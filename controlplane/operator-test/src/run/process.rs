@@ -10,7 +10,7 @@ use std::{
 
 use keelstone_agent::runtime::ContainerSpec;
 use nix::{
-    sys::signal::{killpg, Signal},
+    sys::signal::{Signal, killpg},
     unistd::Pid,
 };
 use serde_json::json;
@@ -21,12 +21,13 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
+    Run,
     cluster::API_NAMES,
     operator::append_to_log,
     outside::forward,
     root::View,
     sandbox::{POD, SCRATCH},
-    volumes, Run,
+    volumes,
 };
 use crate::spec::Operator;
 

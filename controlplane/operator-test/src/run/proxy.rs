@@ -3,22 +3,22 @@
 use std::{convert::Infallible, future::pending, sync::Arc};
 
 use bytes::Bytes;
-use http::{header, HeaderMap, Request, Response, StatusCode};
+use http::{HeaderMap, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use keelstone_apiserver::{constants::REQUEST_BYTES_MAX, Body, BoxError, Query, RequestInfo};
+use keelstone_apiserver::{Body, BoxError, Query, RequestInfo, constants::REQUEST_BYTES_MAX};
 use keelstone_env::TlsAcceptor;
 use keelstone_machinery::{codec, gvk::GroupResource, meta, percent, status::ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{cluster::LEADER_ANNOTATION, connections, operator::Command, websocket::Switch, Run};
+use super::{Run, cluster::LEADER_ANNOTATION, connections, operator::Command, websocket::Switch};
 use crate::{
+    Kind, Point,
     constants::CONNECTIONS_MAX,
     fields::shorten,
-    recording::{key, Lane, Write},
-    Kind, Point,
+    recording::{Lane, Write, key},
 };
 
 /// The faults that last.

@@ -6,13 +6,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use keelstone_agent::overlay::{bind, Overlay};
+use keelstone_agent::overlay::{Overlay, bind};
 use nix::{
     mount::MsFlags,
-    sched::{unshare, CloneFlags},
+    sched::{CloneFlags, unshare},
 };
 
-use super::sandbox::{mount_memory, OUTSIDE, POD};
+use super::sandbox::{OUTSIDE, POD, mount_memory};
 
 const SCRATCH: &str = "/run/view";
 /// An overlay would hide their live content.

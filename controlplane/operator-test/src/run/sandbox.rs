@@ -12,16 +12,16 @@ use std::{
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Listener, Net};
 use nix::{
-    mount::{mount, MsFlags},
-    sched::{setns, unshare, CloneFlags},
+    mount::{MsFlags, mount},
+    sched::{CloneFlags, setns, unshare},
 };
 use tokio::{
-    io::{copy_bidirectional, duplex, AsyncWriteExt},
+    io::{AsyncWriteExt, copy_bidirectional, duplex},
     process::Command,
     task::JoinSet,
 };
 
-use crate::{constants::SCRATCH_MIB_MAX, Job, Recording};
+use crate::{Job, Recording, constants::SCRATCH_MIB_MAX};
 
 /// Hides the machine's own folder, with the sockets of its services.
 pub const SCRATCH: &str = "/run";

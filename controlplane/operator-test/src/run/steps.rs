@@ -5,17 +5,17 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::{
+    Run, Stop,
     expression::Expression,
     journal::Journal,
     objects::describe,
-    operator::{last_words, Command},
-    Run, Stop,
+    operator::{Command, last_words},
 };
 use crate::{
-    constants::POLL_INTERVAL,
-    recording::{objects, Lane},
-    spec::{Action, Step},
     Kind, Violation,
+    constants::POLL_INTERVAL,
+    recording::{Lane, objects},
+    spec::{Action, Step},
 };
 
 impl Run {

@@ -8,15 +8,15 @@ use std::{
     sync::Arc,
 };
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use http::Method;
 use keelstone_client::ClientError;
 use serde_json::Value;
 
-use super::{process::TOKEN, sandbox::POD, Run};
+use super::{Run, process::TOKEN, sandbox::POD};
 use crate::{
     constants::SLOW_POLL_INTERVAL,
-    shipped::{items, Shipped, FILE_SOURCES},
+    shipped::{FILE_SOURCES, Shipped, items},
 };
 
 type Files = BTreeMap<PathBuf, Vec<u8>>;

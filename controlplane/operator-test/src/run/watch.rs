@@ -10,20 +10,20 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use keelstone_apiserver::Body;
 use keelstone_machinery::{meta, status::ApiStatus};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio_util::{
     codec::{FramedRead, LinesCodec},
     io::StreamReader,
 };
 
 use super::{
-    cluster::is_hidden,
-    proxy::{refusal, Call, Gate, Missed},
     Run,
+    cluster::is_hidden,
+    proxy::{Call, Gate, Missed, refusal},
 };
 use crate::{
-    recording::{key, Lane},
     Kind,
+    recording::{Lane, key},
 };
 
 impl Run {

@@ -6,14 +6,14 @@ use std::{
 };
 
 use futures::{SinkExt, StreamExt, TryStreamExt};
-use http::{header, Request, Response, StatusCode};
+use http::{Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use keelstone_apiserver::{Body, BoxError};
 use tokio_tungstenite::{
-    tungstenite::{handshake::derive_accept_key, protocol::Role, Message},
     WebSocketStream,
+    tungstenite::{Message, handshake::derive_accept_key, protocol::Role},
 };
 
 /// The watch to which a connection has switched. The connection's task carries it, so that it ends with the connection.

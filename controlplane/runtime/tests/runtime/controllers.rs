@@ -3,8 +3,8 @@
 
 use std::{
     sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -18,8 +18,8 @@ use keelstone_client::{
 };
 use keelstone_env::Env;
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, run_when_leader, Action, Controller, Expectations, ReconcileError, Reconciler,
-    SharedInformers,
+    Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers, constants::CATCH_UP_RETRY_MS,
+    run_when_leader,
 };
 use serde_json::json;
 use tokio::time::sleep;

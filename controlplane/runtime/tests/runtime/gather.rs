@@ -2,8 +2,8 @@
 
 use std::{
     sync::{
-        atomic::{AtomicU32, Ordering},
         Arc,
+        atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::CancellationToken;
 use keelstone_env::Env;
-use keelstone_runtime::{constants::GATHER_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers, constants::GATHER_MS};
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -3,8 +3,8 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicU32, Ordering},
         Arc, Mutex,
+        atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -15,8 +15,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::{CancellationToken, LeaderConfig, Object};
 use keelstone_env::Env;
 use keelstone_runtime::{
+    Action, Controller, Parts, ReconcileError, Reconciler, SharedInformers,
     constants::{RESTART_CALM_S, RESTART_MS_MAX},
-    run_part, Action, Controller, Parts, ReconcileError, Reconciler, SharedInformers,
+    run_part,
 };
 use serde_json::json;
 use tokio::time::sleep;

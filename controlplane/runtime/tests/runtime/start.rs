@@ -2,8 +2,8 @@
 
 use std::{
     sync::{
-        atomic::{AtomicUsize, Ordering},
         Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::{CancellationToken, Store};
 use keelstone_env::Env;
-use keelstone_runtime::{constants::UNYIELDING_STEPS_MAX, Action, Controller, ReconcileError, Reconciler};
+use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, constants::UNYIELDING_STEPS_MAX};
 use serde_json::json;
 use tokio::time::timeout;
 

@@ -5,11 +5,11 @@ use keelstone_client::Object;
 use keelstone_machinery::quantity::Quantity;
 
 use super::{
-    amounts::{self, quantity, Amounts},
+    amounts::{self, Amounts, quantity},
     constraint::Constraint,
-    grant::{grant, Given},
+    grant::{Given, grant},
     inventory::Inventory,
-    pools::{consumed, gather, is_device_at, CounterName, Pool, State},
+    pools::{CounterName, Pool, State, consumed, gather, is_device_at},
     selectors::seen,
     taken::id,
     wish::Wish,
@@ -264,11 +264,7 @@ impl<'a> Search<'a> {
                 fault => return fault,
             }
         }
-        if is_too_much {
-            Err(Stop::TooMany)
-        } else {
-            Ok(false)
-        }
+        if is_too_much { Err(Stop::TooMany) } else { Ok(false) }
     }
 
     /// Chooses the device number `nth` of a request, beginning with the candidate `from`, and all that follow.

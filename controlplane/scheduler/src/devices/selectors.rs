@@ -5,7 +5,7 @@ use std::{
 };
 
 use k8s_openapi::api::resource::v1::{Device, DeviceAttribute};
-use keelstone_cel::{version, DeviceSelector, Value};
+use keelstone_cel::{DeviceSelector, Value, version};
 
 use super::amounts::quantity;
 use crate::constants::SELECTORS_MAX;

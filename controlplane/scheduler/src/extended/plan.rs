@@ -7,8 +7,8 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use keelstone_client::{object_key, Object};
-use keelstone_runtime::devices::{is_made_for, IN_USE};
+use keelstone_client::{Object, object_key};
+use keelstone_runtime::devices::{IN_USE, is_made_for};
 
 use super::requests::{is_asked_for, requests};
 use crate::{

@@ -85,7 +85,7 @@ fn request(name: &str, class: &str, count: i64) -> DeviceRequest {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

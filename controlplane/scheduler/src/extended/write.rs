@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::{core::v1::Pod, resource::v1::ResourceClaim};
 use keelstone_client::{Client, ClientResult, DeleteOptions, Object, Patch, PatchOptions};
-use keelstone_runtime::devices::{allocation, is_made_for, users, IN_USE};
+use keelstone_runtime::devices::{IN_USE, allocation, is_made_for, users};
 use serde_json::json;
 
 use super::plan::{asks_for, requests_of};

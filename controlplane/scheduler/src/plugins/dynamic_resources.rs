@@ -9,17 +9,17 @@ use k8s_openapi::api::{
     core::v1::NodeSelector,
     resource::v1::{AllocationResult, ResourceClaim},
 };
-use keelstone_client::{object_key, Object};
+use keelstone_client::{Object, object_key};
 use keelstone_runtime::{
-    devices::{allocation, claims_of, is_made_for, place, users, Place},
+    devices::{Place, allocation, claims_of, is_made_for, place, users},
     placement::selector_matches,
 };
 
 use crate::{
     constants::DYNAMIC_RESOURCES_WEIGHT,
     devices::{Inventory, SELECTOR_FAILED},
-    extended::{write::is_discarded, Extended},
-    framework::{normalize_by_max, Group, Judge, Plugin, Refusal},
+    extended::{Extended, write::is_discarded},
+    framework::{Group, Judge, Plugin, Refusal, normalize_by_max},
     node_info::NodeInfo,
     pod_info::PodInfo,
     reserve::Share,

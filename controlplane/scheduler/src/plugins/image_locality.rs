@@ -45,11 +45,7 @@ impl Plugin for ImageLocality {
 
 /// The image's name as nodes list it, with the default tag `latest`.
 fn with_tag(image: &str) -> String {
-    if image.rfind(':') > image.rfind('/') {
-        image.to_owned()
-    } else {
-        format!("{image}:latest")
-    }
+    if image.rfind(':') > image.rfind('/') { image.to_owned() } else { format!("{image}:latest") }
 }
 
 impl Judge for ImageLocalityState {

@@ -269,11 +269,7 @@ impl Judge for InterPodAffinityState {
         let (least, most) = (scores.iter().min().copied().unwrap_or(0), scores.iter().max().copied().unwrap_or(0));
         // Floating point, as rounding decides between nodes.
         let normalize = |score: i64| {
-            if most > least {
-                (SCORE_MAX as f64 * ((score - least) as f64 / (most - least) as f64)) as i64
-            } else {
-                0
-            }
+            if most > least { (SCORE_MAX as f64 * ((score - least) as f64 / (most - least) as f64)) as i64 } else { 0 }
         };
         scores.into_iter().map(normalize).collect()
     }

@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::{
     constants::NODE_AFFINITY_WEIGHT,
-    framework::{normalize_by_max, Group, Judge, Plugin, Refusal},
+    framework::{Group, Judge, Plugin, Refusal, normalize_by_max},
     node_info::NodeInfo,
     pod_info::PodInfo,
     selectors::{matches_node_affinity, matches_term},

@@ -27,10 +27,6 @@ impl Plugin for NodePorts {
 impl Judge for NodePortsState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         let taken = node.ports().any(|taken| self.pod.ports.iter().any(|wanted| wanted.conflicts_with(taken)));
-        if taken {
-            Refusal::by_pods("node(s) didn't have free ports for the requested pod ports")
-        } else {
-            None
-        }
+        if taken { Refusal::by_pods("node(s) didn't have free ports for the requested pod ports") } else { None }
     }
 }

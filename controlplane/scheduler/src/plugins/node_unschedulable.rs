@@ -32,10 +32,6 @@ impl Plugin for NodeUnschedulable {
 
 impl Judge for NodeUnschedulableState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
-        if node.is_unschedulable() && !self.tolerated {
-            Refusal::by_node("node(s) were unschedulable")
-        } else {
-            None
-        }
+        if node.is_unschedulable() && !self.tolerated { Refusal::by_node("node(s) were unschedulable") } else { None }
     }
 }

@@ -4,7 +4,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use keelstone_client::{object_key, Object};
+use keelstone_client::{Object, object_key};
 use keelstone_runtime::claims::{of_pod, volume_of};
 
 use crate::{

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::spread_constraint::{Constraint, HOSTNAME, MISSING};
 use crate::{
     constants::{POD_TOPOLOGY_SPREAD_WEIGHT, SCORE_MAX},
-    framework::{mul_div, Group, Judge, Plugin, Refusal},
+    framework::{Group, Judge, Plugin, Refusal, mul_div},
     node_info::NodeInfo,
     pod_info::PodInfo,
     snapshot::Snapshot,

@@ -10,7 +10,7 @@ use crate::{
     framework::{Judge, Plugin, Refusal},
     node_info::NodeInfo,
     pod_info::PodInfo,
-    resources::{requests_for_score, Resources},
+    resources::{Resources, requests_for_score},
     snapshot::Snapshot,
 };
 

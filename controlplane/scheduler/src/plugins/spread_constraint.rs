@@ -9,7 +9,7 @@ use keelstone_client::Object;
 use crate::{
     node_info::NodeInfo,
     pod_info::PodInfo,
-    selectors::{matches_node_affinity, untolerated, PodSelector},
+    selectors::{PodSelector, matches_node_affinity, untolerated},
     snapshot::Snapshot,
 };
 
@@ -134,11 +134,7 @@ impl Constraint {
     /// The mark that stands for the node's domain: see `is_per_node`.
     pub fn mark(&self, node: &NodeInfo) -> i64 {
         let Some(number) = node.label(&self.key).and_then(|value| self.numbers.get(value)) else { return MISSING };
-        if self.is_per_node {
-            self.domains[*number].pods
-        } else {
-            i64::try_from(*number).unwrap_or(MISSING)
-        }
+        if self.is_per_node { self.domains[*number].pods } else { i64::try_from(*number).unwrap_or(MISSING) }
     }
 
     /// The pods in the domain with this mark.

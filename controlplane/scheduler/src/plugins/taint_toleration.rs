@@ -5,7 +5,7 @@ use keelstone_runtime::placement::tolerates;
 
 use crate::{
     constants::TAINT_TOLERATION_WEIGHT,
-    framework::{normalize_by_max, Group, Judge, Plugin, Refusal},
+    framework::{Group, Judge, Plugin, Refusal, normalize_by_max},
     node_info::NodeInfo,
     pod_info::PodInfo,
     selectors::untolerated,

@@ -7,11 +7,11 @@ use keelstone_runtime::claims::{capacity, check_owner, class_of, is_bound, of_po
 
 use crate::{
     constants::{SCORE_MAX, VOLUME_BINDING_WEIGHT},
-    framework::{mul_div, Judge, Plugin, Refusal},
+    framework::{Judge, Plugin, Refusal, mul_div},
     node_info::NodeInfo,
     pod_info::PodInfo,
     snapshot::Snapshot,
-    storage::{reaches, Choice, Storage, Waiting},
+    storage::{Choice, Storage, Waiting, reaches},
 };
 
 /// The pod's PersistentVolumeClaims have volumes that the node can use, or can be bound or provisioned for it.
@@ -116,17 +116,9 @@ impl Judge for VolumeBindingState {
             classes.insert(class_of(claim), (asked.saturating_add(size(wanted(claim))), all));
         }
         let scores = classes.values().map(|(asked, all)| {
-            if *all == 0 || asked > all {
-                0
-            } else {
-                SCORE_MAX - mul_div(*asked, SCORE_MAX, *all)
-            }
+            if *all == 0 || asked > all { 0 } else { SCORE_MAX - mul_div(*asked, SCORE_MAX, *all) }
         });
         let (sum, count) = (scores.sum::<i64>(), classes.len());
-        if count == 0 {
-            0
-        } else {
-            (sum as f64 / count as f64).round() as i64
-        }
+        if count == 0 { 0 } else { (sum as f64 / count as f64).round() as i64 }
     }
 }

@@ -58,10 +58,6 @@ impl Judge for VolumeZoneState {
             let here = node.label(label).or_else(|| node.label(newer));
             here.is_some_and(|here| values.iter().any(|value| value == here))
         };
-        if self.topology.iter().all(is_here) {
-            None
-        } else {
-            Refusal::by_node("node(s) had no available volume zone")
-        }
+        if self.topology.iter().all(is_here) { None } else { Refusal::by_node("node(s) had no available volume zone") }
     }
 }

@@ -21,7 +21,7 @@ use crate::{
     snapshot::Snapshot,
 };
 use budgets::Budgets;
-use victims::{victims_on, Candidate};
+use victims::{Candidate, victims_on};
 
 /// The reason of the condition `DisruptionTarget` that tells an evicted pod from any other that ends.
 pub const EVICTED_BY_SCHEDULER: &str = "PreemptionByScheduler";

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use keelstone_machinery::codec;
 use serde::{
-    de::{DeserializeOwned, IgnoredAny},
     Deserialize,
+    de::{DeserializeOwned, IgnoredAny},
 };
 use serde_json::{Map, Value};
 

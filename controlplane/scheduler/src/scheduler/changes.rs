@@ -9,15 +9,15 @@ use k8s_openapi::api::{
 };
 use keelstone_client::{Object, StoreEvent};
 use keelstone_env::bug::{self, Bug};
-use keelstone_runtime::devices::{claims_of, place, Place};
+use keelstone_runtime::devices::{Place, claims_of, place};
 
 use super::Scheduler;
 use crate::{
     devices::DeviceChange,
     drivers::DriverChange,
     node_info::NodeInfo,
-    pod_info::{is_terminal, node_of, nominated_node_of, scheduler_of, PodInfo},
-    resources::{pod_requests, same_reported_resources, Defaults},
+    pod_info::{PodInfo, is_terminal, node_of, nominated_node_of, scheduler_of},
+    resources::{Defaults, pod_requests, same_reported_resources},
 };
 
 impl Scheduler {

@@ -5,9 +5,9 @@ mod changes;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{
+    FutureExt,
     future::BoxFuture,
     stream::{FuturesUnordered, StreamExt},
-    FutureExt,
 };
 use k8s_openapi::api::{
     core::v1::{Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, PodCondition},
@@ -20,30 +20,30 @@ use keelstone_env::{
     fault::{self, Point},
 };
 use keelstone_runtime::{
-    claims::{is_bound, of_pod, SELECTED_NODE},
     LeaderContext, SharedInformers,
+    claims::{SELECTED_NODE, is_bound, of_pod},
 };
 use serde_json::json;
-use tokio::time::{sleep_until, Instant};
+use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    bind::{bind, nominate, Outcome},
+    bind::{Outcome, bind, nominate},
     cache::Cache,
     claim::bind_claims,
     constants::{BATCH_PODS_MAX, BINDINGS_MAX, DEFAULT_SCHEDULER, OTHERS_SYNC_S_MAX},
     devices::DeviceChanges,
     drivers::DriverChanges,
-    evict::{now, Evictions},
+    evict::{Evictions, now},
     extended::write::discard,
     framework::Plugin,
     meter::Meter,
     owners::OwnerChanges,
     plugins::{choices, left_over, shares, useless},
-    pod_info::{nominated_node_of, scheduler_of, PodInfo},
+    pod_info::{PodInfo, nominated_node_of, scheduler_of},
     preemption::Preemption,
     profile::Profile,
     queue::Queue,
-    reserve::{free, Refused, Reservation},
+    reserve::{Refused, Reservation, free},
     schedule::{Decision, Rankings},
 };
 

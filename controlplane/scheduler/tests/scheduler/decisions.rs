@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelstone_client::Object;
-use keelstone_scheduler::{default_plugins, schedule, Decision, PodInfo, Preemption, Snapshot};
+use keelstone_scheduler::{Decision, PodInfo, Preemption, Snapshot, default_plugins, schedule};
 use proptest::prelude::*;
 use serde::de::DeserializeOwned;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 fn merge(target: &mut Value, from: Value) {
     match from {

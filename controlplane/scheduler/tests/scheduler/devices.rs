@@ -6,9 +6,9 @@ use k8s_openapi::api::{
     core::v1::Node,
     resource::v1::{DeviceClass, ResourceClaim, ResourceSlice},
 };
-use keelstone_scheduler::{default_plugins, schedule, Decision, PodInfo, Snapshot};
+use keelstone_scheduler::{Decision, PodInfo, Snapshot, default_plugins, schedule};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 struct Offer {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use keelstone_client::Object;
-use keelstone_scheduler::{default_plugins, schedule, Decision, PodInfo, Preemption, Rankings, Snapshot};
+use keelstone_scheduler::{Decision, PodInfo, Preemption, Rankings, Snapshot, default_plugins, schedule};
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// Pods of different shapes. Several of them have to do with where others run.
 fn pod(name: &str, shape: u8, node: Option<u8>) -> PodInfo {

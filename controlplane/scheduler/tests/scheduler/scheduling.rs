@@ -3,8 +3,8 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -14,8 +14,8 @@ use http::Method;
 use keelstone_client::{Body, CancellationToken, Client, LeaderConfig, Transport, TransportError};
 use keelstone_env::Env;
 use keelstone_runtime::run_when_leader;
-use keelstone_scheduler::{run, SchedulerConfig};
-use serde_json::{json, Value};
+use keelstone_scheduler::{SchedulerConfig, run};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 fn start(client: Client, identity: &'static str) -> CancellationToken {

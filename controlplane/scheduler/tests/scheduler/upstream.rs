@@ -12,7 +12,7 @@ use k8s_openapi::api::{
     storage::v1::{CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment},
 };
 use keelstone_client::Object;
-use keelstone_scheduler::{examine, schedule, Decision, Objects, PodInfo, Preemption, Profile, Snapshot};
+use keelstone_scheduler::{Decision, Objects, PodInfo, Preemption, Profile, Snapshot, examine, schedule};
 use serde::Deserialize;
 
 #[derive(Deserialize)]

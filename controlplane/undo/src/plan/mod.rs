@@ -13,7 +13,7 @@ pub(crate) use self::stage::Stage;
 use crate::{
     constants::MANAGER,
     content::{is_finished, is_token, keep_fixed, written},
-    inventory::{is_terminating, text, Id, Inventory, CLAIM, DEFINITION, NAMESPACE, SECRET, SERVICE, VOLUME},
+    inventory::{CLAIM, DEFINITION, Id, Inventory, NAMESPACE, SECRET, SERVICE, VOLUME, is_terminating, text},
     select::release_of,
 };
 

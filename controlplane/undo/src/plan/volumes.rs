@@ -1,12 +1,12 @@
 //! Binds restored claims to their old volumes. A claim never gets an empty volume unless the user has asked for that.
 
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::Planner;
 use crate::{
-    content::{remove, written, REPLACES_VOLUME},
-    inventory::{text, Id, CLAIM, STATEFUL_SET, VOLUME},
+    content::{REPLACES_VOLUME, remove, written},
+    inventory::{CLAIM, Id, STATEFUL_SET, VOLUME, text},
     select::is_claim_of,
 };
 

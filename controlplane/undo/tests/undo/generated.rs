@@ -3,8 +3,8 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        atomic::{AtomicU32, Ordering},
         Arc, Mutex,
+        atomic::{AtomicU32, Ordering},
     },
 };
 
@@ -16,10 +16,10 @@ use keelstone_env::Env;
 use keelstone_machinery::meta;
 use keelstone_undo::Cluster;
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::world::{pruning, reference, steps, target, template, workload, World, ADMIN};
+use crate::world::{ADMIN, World, pruning, reference, steps, target, template, workload};
 
 /// An object may be owned by one that comes later here, so that owners are often restored after their dependents.
 const OBJECTS: [&str; 8] = [

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use keelstone_apiserver::{
-    audit::{AuditConfig, Files, Format, Mode, Policy},
     Encryption,
+    audit::{AuditConfig, Files, Format, Mode, Policy},
 };
 use keelstone_client::{Client, ListOptions, Object, WatchEvent, WatchOptions};
 use keelstone_env::Env;
@@ -15,7 +15,7 @@ use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_undo::show;
 use serde_json::json;
 
-use crate::world::{path, query, workload, World, ADMIN};
+use crate::world::{ADMIN, World, path, query, workload};
 
 const ENCRYPTION: &str = "
 apiVersion: apiserver.config.k8s.io/v1

@@ -1,9 +1,9 @@
 //! The kinds of objects that need more than being written again.
 
-use keelstone_undo::{show, Options, Target};
-use serde_json::{json, Value};
+use keelstone_undo::{Options, Target, show};
+use serde_json::{Value, json};
 
-use crate::world::{reference, steps, target, template, workload, World, ADMIN};
+use crate::world::{ADMIN, World, reference, steps, target, template, workload};
 
 #[tokio::test]
 async fn an_operators_secret_comes_back_with_its_owner_and_its_crd() {

@@ -2,9 +2,9 @@
 
 use http::Method;
 use keelstone_undo::{Error, Options};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::world::{path, query, target, World, ADMIN};
+use crate::world::{ADMIN, World, path, query, target};
 
 async fn code(world: &World, user: &str, revision: i64, path: &str) -> u16 {
     world.read(user, &format!("/history/{revision}{path}")).await.map_or_else(|error| error.code(), |_| 200)

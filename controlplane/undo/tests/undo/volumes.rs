@@ -2,9 +2,9 @@
 
 use http::Method;
 use keelstone_undo::{Options, Plan};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::world::{path, steps, target, workload, World, ADMIN};
+use crate::world::{ADMIN, World, path, steps, target, workload};
 
 fn assert_loss(plan: &Plan, words: &str) {
     assert!(matches!(&plan.losses[..], [loss] if loss.contains(words)), "{:?}", plan.losses);

@@ -9,13 +9,13 @@ use keelstone_backup::archive::{Folder, History, RecorderOptions};
 use keelstone_client::{CancellationToken, Client, ClientResult, InProcess, LeaderConfig};
 use keelstone_controllers::ControllersConfig;
 use keelstone_engine::MemEngine;
-use keelstone_env::{eventually, Env};
+use keelstone_env::{Env, eventually};
 use keelstone_history::Change;
 use keelstone_master::BackupArchive;
 use keelstone_runtime::run_when_leader;
 use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreServer};
 use keelstone_undo::{ChangeQuery, Cluster, Error, Options, Plan, Target};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const TOKEN_KEY: &str = include_str!("../../../../apiserver/server/tests/support/token-key.pem");

@@ -7,7 +7,7 @@ mod startup;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{atomic::AtomicU64, Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, atomic::AtomicU64},
 };
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodStatus};
@@ -30,7 +30,7 @@ use crate::{
     logs, metrics,
     objects::Objects,
     options::NodeOptions,
-    pod::{add_mounts, add_second_family, allocated, lock, status, Failure},
+    pod::{Failure, add_mounts, add_second_family, allocated, lock, status},
     probes::Probes,
     runtime::{ContainerState, Runtime, SandboxState},
     shutdown::Shutdown,

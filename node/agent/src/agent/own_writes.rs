@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::{parse_version, Object, Store};
+use keelstone_client::{Object, Store, parse_version};
 
 use super::Shared;
 use crate::{constants::OWN_WRITE_CONFIRM_S, statics::is_static};

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::{parse_version, Informer, InformerOptions, Object, Store, StoreEvent};
+use keelstone_client::{Informer, InformerOptions, Object, Store, StoreEvent, parse_version};
 use tokio::sync::Notify;
 
 use super::Shared;

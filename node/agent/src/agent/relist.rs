@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{atomic::Ordering::SeqCst, Arc, PoisonError},
+    sync::{Arc, PoisonError, atomic::Ordering::SeqCst},
     time::Duration,
 };
 

@@ -74,7 +74,7 @@ pub fn limited(spec: &PodSpec, resource: &str) -> Option<i128> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

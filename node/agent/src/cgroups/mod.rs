@@ -26,7 +26,7 @@ use keelstone_machinery::quantity::Quantity;
 pub use names::Driver;
 pub(crate) use node::{enforce_allocatable, set_pods};
 pub(crate) use pids::limit_pids;
-pub use qos::{is_critical, oom_score_adj, Qos};
+pub use qos::{Qos, is_critical, oom_score_adj};
 
 use crate::constants::{CPU_PERIOD_US, CPU_QUOTA_US_MIN};
 

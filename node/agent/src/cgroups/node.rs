@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use super::{cpu_shares, set_limits, Driver, Limits, Qos, LEAST};
+use super::{Driver, LEAST, Limits, Qos, cpu_shares, set_limits};
 use crate::{agent::Shared, config::AgentConfig, constants::PODS_CGROUP_RETRY_S, runtime::RuntimeError};
 
 /// The limits of all pods together. The thresholds of eviction are not taken off: they are the room in which the agent

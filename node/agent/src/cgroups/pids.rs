@@ -3,7 +3,7 @@
 
 use std::{fs, io, io::Write, path::Path};
 
-use super::{files, systemd, Driver};
+use super::{Driver, files, systemd};
 
 /// Limits the cgroup at this path, which [`super::set`] has made.
 ///

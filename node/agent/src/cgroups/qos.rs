@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
 
-use super::amounts::{amount, is_sidecar, sum, Side};
+use super::amounts::{Side, amount, is_sidecar, sum};
 
 /// From here on a pod is critical for its cluster.
 const CRITICAL_PRIORITY: i32 = 2_000_000_000;
@@ -89,7 +89,7 @@ pub fn oom_score_adj(pod: &Pod, container: &Container, node_bytes: u64) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 
 use std::{io, process::Command};
 
-use super::{files::weight, Limits};
+use super::{Limits, files::weight};
 use crate::constants::CPU_PERIOD_US;
 
 const MANAGER: [&str; 3] =

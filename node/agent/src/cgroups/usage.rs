@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::files::{is_unified, ROOT};
+use super::files::{ROOT, is_unified};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {

@@ -11,7 +11,7 @@ use keelstone_plugin_api::dra::{
 use keelstone_plugin_api::dra_health::{NodeWatchResourcesRequest, NodeWatchResourcesResponse};
 use prost::Message;
 use tokio::sync::watch;
-use tonic::{client::Grpc, transport::Channel, Code, Request, Status};
+use tonic::{Code, Request, Status, client::Grpc, transport::Channel};
 use tonic_prost::ProstCodec;
 
 use super::{

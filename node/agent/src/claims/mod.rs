@@ -28,8 +28,8 @@ use k8s_openapi::api::{
 };
 use keelstone_client::{Client, Object};
 use keelstone_env::Env;
-pub use pod_claims::is_claimed;
 use pod_claims::PodClaim;
+pub use pod_claims::is_claimed;
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{

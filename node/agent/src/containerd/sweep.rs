@@ -10,17 +10,17 @@ use std::{
 
 use keelstone_env::Env;
 use nix::{
-    sys::signal::{kill, Signal},
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
 
-use super::{bridge, Containerd};
+use super::{Containerd, bridge};
 use crate::{
     cgroups::Driver,
     mounts,
     runtime::{
-        cri::{CriOptions, CriRuntime},
         Runtime, RuntimeError,
+        cri::{CriOptions, CriRuntime},
     },
 };
 

@@ -7,9 +7,9 @@ use std::{collections::BTreeSet, time::Duration};
 use k8s_openapi::api::{core::v1::Node, storage::v1::VolumeAttachment};
 use keelstone_client::Object;
 use keelstone_env::Backoff;
-use tokio::sync::{watch, Notify};
+use tokio::sync::{Notify, watch};
 
-use super::{record::Id, request::Texts, Csi};
+use super::{Csi, record::Id, request::Texts};
 use crate::{
     constants::{ATTACH_POLL_MS, ATTACH_POLL_MS_MAX, ATTACH_WAIT_S_MAX},
     materials::MaterialError,

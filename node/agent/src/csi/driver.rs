@@ -3,11 +3,11 @@
 use std::{future::Future, path::Path, time::Duration};
 
 use keelstone_plugin_api::csi::{
-    node_client::NodeClient, node_service_capability, NodeExpandVolumeRequest, NodeGetCapabilitiesRequest,
-    NodeGetInfoRequest, NodeGetInfoResponse, NodeGetVolumeStatsRequest, NodePublishVolumeRequest,
-    NodeStageVolumeRequest, NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, VolumeUsage,
+    NodeExpandVolumeRequest, NodeGetCapabilitiesRequest, NodeGetInfoRequest, NodeGetInfoResponse,
+    NodeGetVolumeStatsRequest, NodePublishVolumeRequest, NodeStageVolumeRequest, NodeUnpublishVolumeRequest,
+    NodeUnstageVolumeRequest, VolumeUsage, node_client::NodeClient, node_service_capability,
 };
-use tonic::{transport::Channel, Code, Response, Status};
+use tonic::{Code, Response, Status, transport::Channel};
 
 use crate::{constants::CSI_CALL_S_MAX, socket};
 
@@ -74,7 +74,7 @@ impl Driver {
     /// # Errors
     /// If it does not answer.
     pub async fn meet(socket: &Path) -> Result<Self, CallError> {
-        use node_service_capability::{rpc::Type as Does, Type};
+        use node_service_capability::{Type, rpc::Type as Does};
         let mut driver = Self { can: Abilities::default(), channel: socket::channel(socket) };
         let said = call(driver.node().node_get_capabilities(NodeGetCapabilitiesRequest {})).await?;
         let does: Vec<i32> =

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::Object;
 use tonic::Code;
 
-use super::{request, CallError, Csi, Driver, Wish};
+use super::{CallError, Csi, Driver, Wish, request};
 use crate::volumes::growth::Failure;
 
 fn failure(error: CallError) -> Failure {

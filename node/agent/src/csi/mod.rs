@@ -40,7 +40,7 @@ pub use paths::Paths;
 use record::{Id, Record};
 use request::Texts;
 use serde_json::json;
-pub use usage::{measure_forever, Mounted};
+pub use usage::{Mounted, measure_forever};
 pub use wish::Wish;
 
 use crate::{

@@ -12,7 +12,7 @@ use k8s_openapi::{
 };
 use keelstone_client::{ClientResult, Object, Patch, PatchOptions};
 use keelstone_plugin_api::csi::NodeGetInfoResponse;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{Csi, Driver};
 use crate::{agent::Shared, constants::CSI_LIMITS_POLL_S};

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, path::Path};
 use k8s_openapi::api::{core::v1::Pod, storage::v1::CSIDriverSpec};
 use keelstone_client::Object;
 use keelstone_plugin_api::csi::{
-    volume_capability::{access_mode::Mode, AccessMode, AccessType, BlockVolume, MountVolume},
     CapacityRange, NodeExpandVolumeRequest, NodePublishVolumeRequest, NodeStageVolumeRequest, VolumeCapability,
+    volume_capability::{AccessMode, AccessType, BlockVolume, MountVolume, access_mode::Mode},
 };
 
 use super::{driver::Abilities, wish::Wish};
@@ -91,11 +91,7 @@ pub fn expand(wish: &Wish, can: Abilities, pod: &str, bytes: i64, secrets: Texts
 }
 
 fn staged_at(wish: &Wish, can: Abilities) -> String {
-    if can.stages && !wish.is_inline {
-        text(&wish.staging())
-    } else {
-        String::new()
-    }
+    if can.stages && !wish.is_inline { text(&wish.staging()) } else { String::new() }
 }
 
 fn text(path: &Path) -> String {

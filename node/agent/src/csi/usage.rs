@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use keelstone_client::Object;
-use keelstone_plugin_api::csi::{volume_usage::Unit, VolumeUsage};
+use keelstone_plugin_api::csi::{VolumeUsage, volume_usage::Unit};
 
 use super::{Csi, Wish};
 use crate::{

@@ -11,18 +11,19 @@ use std::{
     time::Duration,
 };
 
-use given::{choose, Given, Grant};
+use given::{Given, Grant, choose};
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceHealth, ResourceStatus};
 use keelstone_client::Object;
 use keelstone_env::Env;
 use keelstone_machinery::quantity::Quantity;
 use keelstone_plugin_api::device::{
-    device_plugin_client::DevicePluginClient, AllocateRequest, ContainerAllocateRequest, ContainerAllocateResponse,
-    ContainerPreferredAllocationRequest, DevicePluginOptions, PreStartContainerRequest, PreferredAllocationRequest,
+    AllocateRequest, ContainerAllocateRequest, ContainerAllocateResponse, ContainerPreferredAllocationRequest,
+    DevicePluginOptions, PreStartContainerRequest, PreferredAllocationRequest,
+    device_plugin_client::DevicePluginClient,
 };
 pub use register::{connect, disconnect, listen, serve_forever};
 use serde::{Deserialize, Serialize};
-use tonic::{transport::Channel, Response, Status};
+use tonic::{Response, Status, transport::Channel};
 
 use crate::{
     claims::is_claimed, constants::DEVICE_CALL_S_MAX, materials::MaterialError, pod_resources::pb::ContainerDevices,

@@ -14,14 +14,14 @@ use std::{
 use futures::Stream;
 use keelstone_http2::AnyAuthority;
 use keelstone_plugin_api::device::{
+    DevicePluginOptions, Empty, RegisterRequest,
     device_plugin_client::DevicePluginClient,
     registration_server::{Registration, RegistrationServer},
-    DevicePluginOptions, Empty, RegisterRequest,
 };
 use tokio::net::{UnixListener, UnixStream};
-use tonic::{transport::Server, Request, Response, Status};
+use tonic::{Request, Response, Status, transport::Server};
 
-use super::{call, Plugin};
+use super::{Plugin, call};
 use crate::{agent::Shared, constants::PLUGIN_RETRY_S_MAX, socket};
 
 const FOLDER: &str = "device-plugins";

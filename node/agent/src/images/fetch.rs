@@ -11,8 +11,8 @@ use keelstone_env::Env;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 
 use super::{
-    collect::ImageTimes, credentials::Credentials, name::ImageName, pull_secrets, records::Records, Credential, Image,
-    ImageStore,
+    Credential, Image, ImageStore, collect::ImageTimes, credentials::Credentials, name::ImageName, pull_secrets,
+    records::Records,
 };
 use crate::{
     agent::Shared,

@@ -2,10 +2,10 @@
 
 use std::str::FromStr;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use url::Url;
 
-use super::{credentials::scope_of, Credential, ImageName};
+use super::{Credential, ImageName, credentials::scope_of};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mirror {

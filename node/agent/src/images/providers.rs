@@ -7,16 +7,16 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::{duration, Env};
+use keelstone_env::{Env, duration};
 use keelstone_machinery::codec;
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{sync::Mutex, time::Instant};
 
 use super::{
-    credentials::{fits, scope_of, Credentials, Entry},
-    program::Program,
     Credential,
+    credentials::{Credentials, Entry, fits, scope_of},
+    program::Program,
 };
 use crate::constants::{CREDENTIAL_ANSWERS_MAX, CREDENTIAL_PROVIDER_TIME_MAX};
 

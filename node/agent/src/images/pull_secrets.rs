@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::{LocalObjectReference, Pod};
 use keelstone_client::Object;
 
-use super::{credentials::Credentials, Credential, ImageName};
+use super::{Credential, ImageName, credentials::Credentials};
 use crate::{agent::Shared, checkpoint::Part, objects::Age};
 
 fn references(pod: &Pod) -> &[LocalObjectReference] {

@@ -11,7 +11,7 @@
 use std::{
     fs::{self, DirBuilder},
     io,
-    os::unix::fs::{symlink, DirBuilderExt},
+    os::unix::fs::{DirBuilderExt, symlink},
     path::{Path, PathBuf},
 };
 

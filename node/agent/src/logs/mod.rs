@@ -21,7 +21,7 @@ use keelstone_env::Env;
 pub(crate) use node::node_logs;
 use read::Reader;
 pub(crate) use rotate::rotate_forever;
-pub use rotate::{forget_runs, newest_run, Rotation};
+pub use rotate::{Rotation, forget_runs, newest_run};
 pub(crate) use serve::container_logs;
 
 use crate::agent::Shared;

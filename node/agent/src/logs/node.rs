@@ -9,13 +9,13 @@ use std::{
 
 use bytes::Bytes;
 use futures::stream;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 
 use crate::{
     constants::STREAM_PIECE_BYTES_MAX,
-    server::{text, Body, Call},
+    server::{Body, Call, text},
 };
 
 const FOLDER: &str = "/var/log";

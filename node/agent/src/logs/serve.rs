@@ -9,11 +9,11 @@ use hyper::body::Frame;
 use k8s_openapi::jiff::Timestamp;
 use keelstone_client::Object;
 
-use super::{stream, LogWish};
+use super::{LogWish, stream};
 use crate::{
     materials,
     pod::logged_run,
-    server::{text, Body, Call, Query},
+    server::{Body, Call, Query, text},
 };
 
 fn empty() -> Response<Body> {

@@ -4,7 +4,7 @@ use std::{borrow::Cow, collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use k8s_openapi::api::core::v1::{Container, ImageVolumeSource, Pod, VolumeDevice, VolumeMount};
 
-use super::{environment::Variables, MaterialError};
+use super::{MaterialError, environment::Variables};
 use crate::{
     agent::Shared,
     constants::SUB_PATH_BYTES_MAX,

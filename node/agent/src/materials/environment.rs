@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use k8s_openapi::api::core::v1::{Container, EnvVarSource, FileKeySelector, Pod};
 
-use super::{env_file, from_api::FromApi, required, MaterialError};
+use super::{MaterialError, env_file, from_api::FromApi, required};
 use crate::{agent::Shared, budget::Budget, checkpoint::Part, expand::expand, fields, volumes::Root};
 
 pub type Variables = BTreeMap<String, String>;

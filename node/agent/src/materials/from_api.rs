@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvFromSource, EnvVarSour
 use keelstone_client::Object;
 use serde::{Deserialize, Serialize};
 
-use super::{environment::Variables, required, service_variables::service_variables, MaterialError};
+use super::{MaterialError, environment::Variables, required, service_variables::service_variables};
 use crate::{agent::Shared, budget::Budget, objects::Age, statics::is_static};
 
 /// A part of the pod's checkpoint.

@@ -13,7 +13,7 @@ mod service_variables;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use container_mounts::{devices, image_mounts, mounts};
-use environment::{expand_words, Environment};
+use environment::{Environment, expand_words};
 use from_api::FromApi;
 use k8s_openapi::api::{
     core::v1::{Container, Pod},

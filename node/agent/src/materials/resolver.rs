@@ -8,7 +8,7 @@ use keelstone_env::Env;
 
 use crate::{
     config::AgentConfig,
-    constants::{DNS_DOMAIN_LETTERS_MAX, DNS_SEARCHES_MAX, DNS_SEARCH_LETTERS_MAX, DNS_SERVERS_MAX},
+    constants::{DNS_DOMAIN_LETTERS_MAX, DNS_SEARCH_LETTERS_MAX, DNS_SEARCHES_MAX, DNS_SERVERS_MAX},
 };
 
 const MACHINE: &str = "/etc/resolv.conf";
@@ -156,7 +156,7 @@ fn cut_searches(searches: &mut Vec<String>) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::{Container, ContainerPort, Pod};
 use keelstone_client::Object;
 
-use super::{names::PodNames, resolver, security, MaterialError};
+use super::{MaterialError, names::PodNames, resolver, security};
 use crate::{
     agent::Shared,
     cgroups::PodCgroup,

@@ -91,7 +91,7 @@ fn profile(kind: &str, local: String) -> Profile {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -50,7 +50,7 @@ fn of_service(service: &Service) -> Vec<(String, String)> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -12,7 +12,7 @@ use keelstone_metrics::Scrape;
 use crate::{
     agent::Shared,
     runtime::{ContainerPhase, SandboxState},
-    volumes::{volumes_of, CSI_PLUGIN},
+    volumes::{CSI_PLUGIN, volumes_of},
 };
 
 /// Containers that have ended, by their type, exit code and reason.

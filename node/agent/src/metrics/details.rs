@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     machine::{self, Processes},
-    usage::{interfaces, Interface, NodeUsage},
+    usage::{Interface, NodeUsage, interfaces},
 };
 use crate::{
     agent::Shared,

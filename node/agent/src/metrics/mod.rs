@@ -30,7 +30,7 @@ pub(crate) use agent::Terminations;
 use details::NodeDetails;
 pub(crate) use durations::{Durations, RuntimeCalls};
 use files::PodFiles;
-use http::{header, HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use keelstone_metrics::Scrape;
 use usage::NodeUsage;
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::jiff::Timestamp;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     details::NodeDetails,

@@ -12,13 +12,13 @@ use std::{
 };
 
 use keelstone_env::Backoff;
-use keelstone_plugin_api::registration::{registration_client::RegistrationClient, InfoRequest, RegistrationStatus};
+use keelstone_plugin_api::registration::{InfoRequest, RegistrationStatus, registration_client::RegistrationClient};
 use tokio::task::JoinHandle;
-use tonic::{transport::Channel, Status};
+use tonic::{Status, transport::Channel};
 
 use crate::{
     agent::Shared,
-    constants::{PLUGINS_MAX, PLUGINS_POLL_S, PLUGIN_CALL_S_MAX, PLUGIN_RETRY_S, PLUGIN_RETRY_S_MAX},
+    constants::{PLUGIN_CALL_S_MAX, PLUGIN_RETRY_S, PLUGIN_RETRY_S_MAX, PLUGINS_MAX, PLUGINS_POLL_S},
     devices, socket,
 };
 

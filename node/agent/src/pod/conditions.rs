@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{Container, ContainerStatus, PodCondition, PodSt
 use super::{
     container::time,
     resize::asked,
-    view::{can_restart_all, is_sidecar, View},
+    view::{View, can_restart_all, is_sidecar},
 };
 
 /// Conditions that are there only while they hold.

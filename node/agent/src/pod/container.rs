@@ -12,9 +12,9 @@ use k8s_openapi::{
 use keelstone_client::Object;
 
 use super::{
-    memory::{backoff_s, ProbeState},
+    memory::{ProbeState, backoff_s},
     resources,
-    view::{is_sidecar, Next, View, LOST_CODE},
+    view::{LOST_CODE, Next, View, is_sidecar},
 };
 use crate::{
     constants::POD_TERMINATION_MESSAGES_BYTES_MAX,

@@ -10,7 +10,7 @@ use super::{
     container::past_run,
     ending::Ending,
     resize::{Allocation, Refusal},
-    view::{is_changed, newest, restart_policy, restarts_all, View},
+    view::{View, is_changed, newest, restart_policy, restarts_all},
 };
 use crate::{
     constants::{RESTART_BACKOFF_RESET_S, RESTART_BACKOFF_S_MAX, RESTART_BACKOFF_S_MIN},

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, ContainerStatus};
 
-use super::view::{is_sidecar, Next, View};
+use super::view::{Next, View, is_sidecar};
 
 /// Where a container stands in its pod's life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

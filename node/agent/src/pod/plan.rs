@@ -10,7 +10,7 @@ use super::{
     memory::{ContainerMemory, PodMemory, ProbeState},
     resize::Change,
     spec::{bounded, ephemerals, own_grace_s, sidecar_place},
-    view::{is_changed, is_sidecar, newest, restart_policy, Next, View},
+    view::{Next, View, is_changed, is_sidecar, newest, restart_policy},
 };
 use crate::runtime::{ContainerPhase, ContainerState, SandboxState};
 

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    cgroups::amounts::{amount, limit, Side},
+    cgroups::amounts::{Side, amount, limit},
     runtime::SandboxState,
 };
 
@@ -65,11 +65,7 @@ impl Allocation {
             policy.restart_policy == "RestartContainer"
                 && amounts(own, of_pod(pod)) != amounts(Some(actual), actual_of_pod.or(of_pod(pod)))
         });
-        if restarts {
-            Change::Restart
-        } else {
-            Change::InPlace
-        }
+        if restarts { Change::Restart } else { Change::InPlace }
     }
 
     /// The resources of the whole pod, if it has any: given, and in force.

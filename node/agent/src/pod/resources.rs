@@ -7,15 +7,15 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity as Text,
 };
 use keelstone_machinery::{
-    amounts::{add, add_to_limits, peak, raise, Amounts},
+    amounts::{Amounts, add, add_to_limits, peak, raise},
     quantity::Quantity,
 };
 
-use super::view::{is_sidecar, View};
+use super::view::{View, is_sidecar};
 use crate::{
     cgroups::{
-        amounts::{is_of_pods, Side},
         Qos,
+        amounts::{Side, is_of_pods},
     },
     runtime::ContainerState,
 };

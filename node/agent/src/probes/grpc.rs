@@ -8,9 +8,9 @@ use k8s_openapi::api::core::v1::GRPCAction;
 use keelstone_env::Env;
 use tokio::time::timeout;
 use tonic::{
+    Code, Request, Status,
     client::Grpc,
     transport::{Endpoint, Uri},
-    Code, Request, Status,
 };
 use tonic_prost::ProstCodec;
 

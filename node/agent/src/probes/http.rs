@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{header, HeaderName, HeaderValue, Request};
+use http::{HeaderName, HeaderValue, Request, header};
 use http_body_util::Empty;
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction, HTTPHeader};
 use keelstone_env::{BoxedIo, Env, HttpClient};

@@ -10,7 +10,7 @@ mod prober;
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{atomic::AtomicU64, Arc, Mutex},
+    sync::{Arc, Mutex, atomic::AtomicU64},
 };
 
 use k8s_openapi::api::core::v1::{Pod, Probe};
@@ -21,7 +21,7 @@ use prober::{Prober, Target};
 use tokio::{sync::Notify, task::AbortHandle};
 
 use crate::{
-    pod::{lock, PodMemory},
+    pod::{PodMemory, lock},
     runtime::{ContainerPhase, Runtime, SandboxState},
     worker::{reference, running},
 };

@@ -1,7 +1,7 @@
 //! The life of one probe of one running container.
 
 use std::{
-    sync::{atomic::Ordering::Relaxed, Arc, Mutex},
+    sync::{Arc, Mutex, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -10,16 +10,16 @@ use keelstone_client::{EventRecorder, EventType, ObjectRef};
 use keelstone_env::Env;
 use tokio::{
     sync::Notify,
-    time::{interval, MissedTickBehavior},
+    time::{MissedTickBehavior, interval},
 };
 
 use super::{
-    check::{check, Outcome},
     Kind,
+    check::{Outcome, check},
 };
 use crate::{
     constants::PROBE_TRIES_MAX,
-    pod::{lock, PodMemory, ProbeState},
+    pod::{PodMemory, ProbeState, lock},
     runtime::Runtime,
 };
 

@@ -7,14 +7,14 @@ use std::{
     time::Duration,
 };
 
-use http::{header, Method, Response, StatusCode};
+use http::{Method, Response, StatusCode, header};
 use keelstone_client::{Client, ClientResult};
 use keelstone_env::Identity;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::{places::Authorized, text, Body, Call};
+use super::{Body, Call, places::Authorized, text};
 use crate::constants::{ALLOWED_KEPT, REFUSED_KEPT, REVIEWS_MAX, TOKENS_KEPT};
 
 /// The group of administrators, and of the API servers of older clusters.

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use http::{header, HeaderMap, Method, Request};
+use http::{HeaderMap, Method, Request, header};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 use keelstone_machinery::percent;
 use tokio::sync::OwnedSemaphorePermit;

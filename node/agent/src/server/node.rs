@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use http::{Response, StatusCode};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{bytes, json, text, Body, Call};
+use super::{Body, Call, bytes, json, text};
 use crate::constants::RUN_WAIT_MAX;
 
 pub async fn health() -> Response<Body> {

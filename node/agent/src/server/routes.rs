@@ -1,13 +1,14 @@
 //! Every path that is served, the right that it takes, and its handler.
 
-use futures::{future::BoxFuture, FutureExt};
-use http::{header, HeaderValue, Method, Response, StatusCode};
+use futures::{FutureExt, future::BoxFuture};
+use http::{HeaderValue, Method, Response, StatusCode, header};
 
 use super::{
-    access::{Peer, Reviews, HEALTH},
+    Body, Call,
+    access::{HEALTH, Peer, Reviews},
     node,
     places::Place,
-    text, Body, Call,
+    text,
 };
 use crate::{logs, metrics, streams, volumes::provisioned};
 

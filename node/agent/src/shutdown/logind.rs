@@ -12,8 +12,7 @@ use tokio::{
 
 use super::Power;
 
-const SIGNAL: &str =
-    "type='signal',interface='org.freedesktop.login1.Manager',member='PrepareForShutdown',path='/org/freedesktop/login1'";
+const SIGNAL: &str = "type='signal',interface='org.freedesktop.login1.Manager',member='PrepareForShutdown',path='/org/freedesktop/login1'";
 
 #[derive(Debug, Default)]
 pub struct Logind {

@@ -6,8 +6,8 @@ use std::{
     any::Any,
     fmt, io,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -23,7 +23,7 @@ use crate::{
     cgroups::is_critical,
     constants::{SHUTDOWN_POLL_MS, SHUTDOWN_RETRY_S},
     node_events::note_incident,
-    pod::{own_grace_s, Failure},
+    pod::{Failure, own_grace_s},
     runtime::ContainerState,
 };
 

@@ -13,7 +13,7 @@ use keelstone_env::Env;
 
 use crate::{
     agent::Shared,
-    constants::{ORPHANED_MIRRORS_POLL_S, STATIC_PODS_MAX, STATIC_PODS_POLL_S, STATIC_POD_BYTES_MAX},
+    constants::{ORPHANED_MIRRORS_POLL_S, STATIC_POD_BYTES_MAX, STATIC_PODS_MAX, STATIC_PODS_POLL_S},
 };
 
 /// The pod comes from a file of the node: nothing of it may wait for the API.

@@ -24,7 +24,7 @@ pub use upgrade::Upgrade;
 
 use crate::{
     runtime::{StreamRequest, Streams},
-    server::{text, Body, Call, Refusal},
+    server::{Body, Call, Refusal, text},
 };
 
 const REMOTE_PROTOCOL: &str = "v5.channel.k8s.io";

@@ -12,7 +12,7 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     select,
     sync::Mutex,
-    time::{interval, timeout, MissedTickBehavior},
+    time::{MissedTickBehavior, interval, timeout},
 };
 
 use super::{
@@ -21,7 +21,7 @@ use super::{
     spdy::{Frame, FrameReader, FrameWriter},
 };
 use crate::{
-    constants::{PING_PERIOD, STREAMS_IDLE_MAX, STREAMS_OPEN_WAIT, STREAM_PIECE_BYTES_MAX},
+    constants::{PING_PERIOD, STREAM_PIECE_BYTES_MAX, STREAMS_IDLE_MAX, STREAMS_OPEN_WAIT},
     runtime::Streams,
 };
 
@@ -208,12 +208,12 @@ mod tests {
     use bytes::Bytes;
     use futures::{SinkExt, StreamExt};
     use tokio::{
-        io::{duplex, DuplexStream, ReadHalf, WriteHalf},
+        io::{DuplexStream, ReadHalf, WriteHalf, duplex},
         time::Instant,
     };
     use tokio_tungstenite::{
-        tungstenite::{protocol::Role, Message},
         WebSocketStream,
+        tungstenite::{Message, protocol::Role},
     };
 
     use super::*;

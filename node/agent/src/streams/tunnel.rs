@@ -5,7 +5,7 @@ use keelstone_env::Io;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     select,
-    time::{interval, MissedTickBehavior},
+    time::{MissedTickBehavior, interval},
 };
 
 use super::socket::{FromClient, Gone, ToClient};

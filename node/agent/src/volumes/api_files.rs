@@ -13,10 +13,11 @@ use k8s_openapi::{
 use keelstone_client::Object;
 
 use super::{
+    Folders, Volumes,
     content::{self, Source},
     empty_dir,
     files::{self, Files},
-    is_from_api, memory_dir, mount_memory, volumes_of, Folders, Volumes,
+    is_from_api, memory_dir, mount_memory, volumes_of,
 };
 use crate::{budget::Budget, materials::MaterialError, objects::Age, tree};
 

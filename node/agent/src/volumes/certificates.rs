@@ -19,7 +19,7 @@ use keelstone_pki::{KeyKind, NewKey};
 use serde_json::json;
 
 use crate::{
-    constants::{CERTIFICATE_POLLS_MAX, CERTIFICATE_POLL_MS},
+    constants::{CERTIFICATE_POLL_MS, CERTIFICATE_POLLS_MAX},
     materials::MaterialError,
     objects::Objects,
 };
@@ -145,7 +145,7 @@ impl Certificates {
                     return Ok(issued);
                 }
                 Answer::Refused(why) => {
-                    return Err(MaterialError::Missing(format!("podcertificaterequest {} {why}", pending.name)))
+                    return Err(MaterialError::Missing(format!("podcertificaterequest {} {why}", pending.name)));
                 }
             }
         }

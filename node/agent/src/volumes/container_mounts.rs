@@ -9,7 +9,7 @@ use std::{
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::Object;
 
-use super::{files, hosts, sub_path, Root, Volumes, HOSTS_FILE};
+use super::{HOSTS_FILE, Root, Volumes, files, hosts, sub_path};
 use crate::{materials::MaterialError, mounts, runtime::Mount};
 
 impl Volumes {

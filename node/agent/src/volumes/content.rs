@@ -20,7 +20,7 @@ use crate::{
     config::AgentConfig,
     constants::FILE_OVERHEAD_BYTES,
     fields,
-    materials::{required, MaterialError},
+    materials::{MaterialError, required},
     objects::{Age, Objects},
 };
 

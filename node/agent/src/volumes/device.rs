@@ -82,7 +82,7 @@ pub fn mount(local: &Local, at: &Path, read_only: bool) -> io::Result<()> {
         None if read_only => return Err(io::Error::other(format!("{device} has no file system, and is read-only"))),
         None => make_file_system(local)?,
         Some(_) if !read_only && is_damaged() => {
-            return Err(io::Error::other(format!("{device} is damaged: run fsck")))
+            return Err(io::Error::other(format!("{device} is damaged: run fsck")));
         }
         Some(kind) => kind,
     };

@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    os::unix::fs::{chown, PermissionsExt},
+    os::unix::fs::{PermissionsExt, chown},
     path::Path,
 };
 

@@ -14,7 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::{OsStr, OsString},
     fs, io,
-    os::unix::fs::{chown, lchown, symlink, MetadataExt, PermissionsExt},
+    os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown, symlink},
     path::{Component, Path, PathBuf},
 };
 
@@ -242,7 +242,7 @@ impl Ownership {
 #[cfg(test)]
 mod tests {
     use nix::{
-        sys::stat::{umask, Mode},
+        sys::stat::{Mode, umask},
         unistd::geteuid,
     };
 

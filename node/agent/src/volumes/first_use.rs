@@ -12,8 +12,9 @@ use keelstone_client::Object;
 use serde_json::json;
 
 use super::{
+    Volumes,
     claims::{self, Foreign, Found},
-    growth, provisioned, volumes_of, Volumes,
+    growth, provisioned, volumes_of,
 };
 use crate::materials::MaterialError;
 

@@ -3,10 +3,10 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{atomic::Ordering::SeqCst, Mutex, PoisonError},
+    sync::{Mutex, PoisonError, atomic::Ordering::SeqCst},
 };
 
-use super::{files, provisioned, Volumes};
+use super::{Volumes, files, provisioned};
 use crate::{config::AgentConfig, mounts, tree};
 
 impl Volumes {

@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use keelstone_client::{Client, ClientResult, EventRecorder, Object, Patch, PatchOptions};
 use keelstone_machinery::quantity::Quantity;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// Conditions of a claim that speak of its growth.
 const CONDITIONS: [&str; 4] = ["Resizing", "FileSystemResizePending", "ControllerResizeError", "NodeResizeError"];

@@ -19,9 +19,9 @@ use std::{
 use tokio::time::timeout;
 
 use super::{
+    Folders, Volumes,
     files::make_folders,
     places::{Kind, Place},
-    Folders, Volumes,
 };
 use crate::{constants::PUBLISH_S_MAX, mounts};
 
@@ -140,11 +140,7 @@ fn mount(place: &Place, at: &Path) -> io::Result<bool> {
     let Err(error) = mounted else { return Ok(true) };
     // A backup must not take the empty directory for the volume.
     let _ = fs::remove_dir(at);
-    if error.kind() == io::ErrorKind::NotFound {
-        Ok(false)
-    } else {
-        Err(error)
-    }
+    if error.kind() == io::ErrorKind::NotFound { Ok(false) } else { Err(error) }
 }
 
 fn withdraw(dir: &Path) -> io::Result<()> {

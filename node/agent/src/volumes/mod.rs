@@ -46,14 +46,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{
-        atomic::{AtomicBool, Ordering::SeqCst},
         Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::SeqCst},
     },
 };
 
 pub(crate) use capacity::measure_forever;
-pub(crate) use certificates::key_kind;
 use certificates::Certificates;
+pub(crate) use certificates::key_kind;
 use claims::{Foreign, Found};
 pub(crate) use content::fs_group;
 use device::Local;

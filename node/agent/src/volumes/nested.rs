@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelstone_client::Object;
 
-use super::{files, Volumes};
+use super::{Volumes, files};
 use crate::{budget::Budget, constants::FILE_OVERHEAD_BYTES, materials::MaterialError, runtime::Mount};
 
 /// A mount within another one, with none between them.

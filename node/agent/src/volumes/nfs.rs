@@ -6,7 +6,7 @@ use std::{io, net::Ipv6Addr, path::Path, process::Stdio, time::Duration};
 
 use keelstone_env::Env;
 use nix::{
-    sys::signal::{killpg, Signal},
+    sys::signal::{Signal, killpg},
     unistd::Pid,
 };
 use serde::{Deserialize, Serialize};

@@ -8,14 +8,14 @@ use std::{
     io,
     os::{
         fd::AsRawFd,
-        unix::fs::{chown, MetadataExt, PermissionsExt},
+        unix::fs::{MetadataExt, PermissionsExt, chown},
     },
     path::Path,
 };
 
 use k8s_openapi::api::core::v1::Pod;
 use nix::{
-    fcntl::{openat, OFlag},
+    fcntl::{OFlag, openat},
     sys::stat::Mode,
 };
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use k8s_openapi::api::core::v1::{Pod, Volume};
 use keelstone_client::Object;
 
-use super::{claims, is_from_api, provisioned, volumes_of, Make, Resolved, Volumes};
+use super::{Make, Resolved, Volumes, claims, is_from_api, provisioned, volumes_of};
 use crate::checkpoint::Part;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use http::{Response, StatusCode};
 
 use crate::{
     config::AgentConfig,
-    server::{text, Body, Call},
+    server::{Body, Call, text},
     tree,
 };
 

@@ -6,12 +6,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use keelstone_client::Object;
-use keelstone_env::{follow_files, Env, TlsFiles};
+use keelstone_env::{Env, TlsFiles, follow_files};
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
     agent::Shared,
-    constants::{ROTATION_REFRESH_S, ROTATION_WATCH_S, VOLUME_REFRESHES_MAX, VOLUME_REFRESH_S},
+    constants::{ROTATION_REFRESH_S, ROTATION_WATCH_S, VOLUME_REFRESH_S, VOLUME_REFRESHES_MAX},
     materials::{self, MaterialError},
     pod::{asked, asks_for},
     runtime::ContainerState,

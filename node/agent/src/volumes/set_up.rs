@@ -3,16 +3,16 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{atomic::Ordering::SeqCst, Arc},
+    sync::{Arc, atomic::Ordering::SeqCst},
 };
 
 use k8s_openapi::api::core::v1::{HostPathVolumeSource, Pod, Volume};
 use keelstone_client::Object;
 
 use super::{
+    CSI_PLUGIN, Folders, Make, Resolved, Root, Volumes,
     claims::{self, Foreign, Found},
-    content, device, empty_dir, files, host_path, is_from_api, local, nfs, volumes_of, Folders, Make, Resolved, Root,
-    Volumes, CSI_PLUGIN,
+    content, device, empty_dir, files, host_path, is_from_api, local, nfs, volumes_of,
 };
 use crate::{checkpoint::Part, csi::Wish, materials::MaterialError, objects::Age};
 

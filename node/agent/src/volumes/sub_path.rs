@@ -15,13 +15,13 @@ use std::{
 
 use nix::{
     errno::Errno,
-    fcntl::{openat2, OFlag, OpenHow, ResolveFlag},
-    sys::stat::{mkdirat, Mode},
+    fcntl::{OFlag, OpenHow, ResolveFlag, openat2},
+    sys::stat::{Mode, mkdirat},
 };
 
 use super::{
-    files::{make_folders, DATA},
     Root,
+    files::{DATA, make_folders},
 };
 use crate::{constants::ENV_FILE_BYTES_MAX, mounts};
 

@@ -1,8 +1,8 @@
 //! The pods that a node takes, and the reasons for which it refuses others.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{plain, Agent, Arc, Duration, Env, HollowRuntime, World, NODE};
+use super::{Agent, Arc, Duration, Env, HollowRuntime, NODE, World, plain};
 
 /// An agent that reads its Node only once by itself.
 async fn agent(world: &World) -> Agent {

@@ -5,27 +5,27 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use futures::channel::mpsc::{unbounded, UnboundedReceiver, UnboundedSender};
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use keelstone_plugin_api::{
     dra::{
-        dra_plugin_server::{DraPlugin, DraPluginServer},
         Device, NodePrepareResourceResponse, NodePrepareResourcesRequest, NodePrepareResourcesResponse,
         NodeUnprepareResourceResponse, NodeUnprepareResourcesRequest, NodeUnprepareResourcesResponse,
+        dra_plugin_server::{DraPlugin, DraPluginServer},
     },
     dra_health::{
-        dra_resource_health_server::{DraResourceHealth, DraResourceHealthServer},
         DeviceHealth, DeviceIdentifier, HealthStatus, NodeWatchResourcesRequest, NodeWatchResourcesResponse,
+        dra_resource_health_server::{DraResourceHealth, DraResourceHealthServer},
     },
     registration::{
-        registration_server::{Registration, RegistrationServer},
         InfoRequest, PluginInfo, RegistrationStatus, RegistrationStatusResponse,
+        registration_server::{Registration, RegistrationServer},
     },
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::net::UnixListener;
-use tonic::{transport::Server, Request, Response, Status};
+use tonic::{Request, Response, Status, transport::Server};
 
-use super::{fake::Fault, may_mount, odd_runtime::Odd, outage::Process, Agent, Arc, Env, HollowRuntime, World};
+use super::{Agent, Arc, Env, HollowRuntime, World, fake::Fault, may_mount, odd_runtime::Odd, outage::Process};
 
 const NAME: &str = "d.example";
 

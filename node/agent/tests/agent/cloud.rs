@@ -1,9 +1,9 @@
 //! A node that a cloud controller manager initialises.
 
-use keelstone_agent::{parse_taint, NodeOptions};
+use keelstone_agent::{NodeOptions, parse_taint};
 use serde_json::json;
 
-use super::{Agent, Arc, Env, HollowRuntime, World, NODE};
+use super::{Agent, Arc, Env, HollowRuntime, NODE, World};
 
 const PROVIDED: &str = "alpha.kubernetes.io/provided-node-ip";
 

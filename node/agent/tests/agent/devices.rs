@@ -5,29 +5,29 @@ use std::{path::Path, pin::Pin, sync::Mutex};
 use futures::Stream;
 use keelstone_agent::pod_resources_api::{self as pb, pod_resources_lister_client::PodResourcesListerClient};
 use keelstone_plugin_api::device::{
-    device_plugin_server::{DevicePlugin, DevicePluginServer},
-    registration_client::RegistrationClient,
     AllocateRequest, AllocateResponse, ContainerAllocateResponse, Device, DevicePluginOptions, Empty,
     ListAndWatchResponse, PreStartContainerRequest, PreStartContainerResponse, PreferredAllocationRequest,
     PreferredAllocationResponse, RegisterRequest,
+    device_plugin_server::{DevicePlugin, DevicePluginServer},
+    registration_client::RegistrationClient,
 };
 use keelstone_plugin_api::registration::{
-    registration_server::{Registration, RegistrationServer},
     InfoRequest, PluginInfo, RegistrationStatus, RegistrationStatusResponse,
+    registration_server::{Registration, RegistrationServer},
 };
 use prost::Message;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     io::AsyncWriteExt,
     net::{UnixListener, UnixStream},
     sync::Notify,
 };
 use tonic::{
-    transport::{Channel, Endpoint, Server},
     Request, Response, Status,
+    transport::{Channel, Endpoint, Server},
 };
 
-use super::{drivers::agent, odd_runtime::Odd, Arc, Env, HollowRuntime, World, NODE};
+use super::{Arc, Env, HollowRuntime, NODE, World, drivers::agent, odd_runtime::Odd};
 
 const RESOURCE: &str = "example.com/gpu";
 

@@ -6,10 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::mount::{mount, umount2, MntFlags, MsFlags};
-use serde_json::{json, Value};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use serde_json::{Value, json};
 
-use super::{drivers::agent, World};
+use super::{World, drivers::agent};
 
 /// A file system that is mounted for as long as this lives.
 struct Mounted(PathBuf);

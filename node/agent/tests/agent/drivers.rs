@@ -4,14 +4,14 @@ use std::{path::Path, sync::Mutex};
 
 use keelstone_chaos_csi::{Driver, Options};
 use keelstone_plugin_api::csi::{
-    controller_server::Controller, CapacityRange, ControllerExpandVolumeRequest, ControllerPublishVolumeRequest,
-    CreateVolumeRequest,
+    CapacityRange, ControllerExpandVolumeRequest, ControllerPublishVolumeRequest, CreateVolumeRequest,
+    controller_server::Controller,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tonic::{Code, Request};
 
-use super::{fake::Fault, may_mount, odd_runtime::Odd, outage::Process, Agent, Arc, Env, HollowRuntime, World, NODE};
+use super::{Agent, Arc, Env, HollowRuntime, NODE, World, fake::Fault, may_mount, odd_runtime::Odd, outage::Process};
 
 const NAME: &str = "d.example";
 const ENDPOINT: &str = "/var/lib/kubelet/plugins/d.example/csi.sock";

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{may_mount, outage::Process, plain, Duration, World};
+use super::{Duration, World, may_mount, outage::Process, plain};
 
 /// Why the first container of a pod waits, once it is for another reason than its start.
 async fn refusal(world: &World, pod: &str) -> (Value, Value) {

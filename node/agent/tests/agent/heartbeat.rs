@@ -12,7 +12,7 @@ use keelstone_client::{Body, Client, Transport, TransportError};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{fake::Fault, Arc, Env, FakeApi, World, NODE};
+use super::{Arc, Env, FakeApi, NODE, World, fake::Fault};
 
 #[derive(Clone)]
 struct Observer {

@@ -6,15 +6,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::mount::{mount, MsFlags};
-use serde_json::{json, Value};
+use nix::mount::{MsFlags, mount};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{
+    World,
     local::{claim, end},
     may_mount, mounts_below,
     outage::Process,
-    unmount_below, World,
+    unmount_below,
 };
 
 /// Each volume of the pod, with its path below `pods/UID/volumes`.

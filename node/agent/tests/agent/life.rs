@@ -1,7 +1,7 @@
 //! Ends of pods, and a runtime that is slow or silent.
 
 use std::{
-    sync::{atomic::Ordering, Arc},
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -9,12 +9,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full};
-use keelstone_agent::{runtime::HollowRuntime, Agent};
+use keelstone_agent::{Agent, runtime::HollowRuntime};
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{fake::FakeApi, odd_runtime::Odd, plain, World, NODE};
+use super::{NODE, World, fake::FakeApi, odd_runtime::Odd, plain};
 
 fn odd(world: &World) -> Odd {
     Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"))

@@ -7,9 +7,9 @@ use std::{
 };
 
 use keelstone_programs::run;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{may_mount, outage::Process, World};
+use super::{World, may_mount, outage::Process};
 
 /// A loop device on a file of 8 MiB, for as long as this lives.
 struct Disk {

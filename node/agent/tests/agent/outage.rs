@@ -7,24 +7,25 @@ use std::{
 };
 
 use async_trait::async_trait;
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use keelstone_agent::{
+    NodeOptions,
     images::{Credential, Image, ImageStore},
     runtime::{ContainerSpec, RuntimeError, SandboxSpec},
-    NodeOptions,
 };
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::TlsFiles;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
+    Agent, Arc, Duration, Env, HollowRuntime, World,
     fake::{FakeApi, Fault},
     may_mount,
     odd_runtime::Odd,
-    plain, Agent, Arc, Duration, Env, HollowRuntime, World,
+    plain,
 };
 
 const PASSWORD: &str = "a-secret-password";

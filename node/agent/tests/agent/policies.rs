@@ -3,17 +3,17 @@
 use std::{
     net::IpAddr,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
 };
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_agent::{runtime::HollowRuntime, Agent, NetworkGate, PolicyCondition};
+use keelstone_agent::{Agent, NetworkGate, PolicyCondition, runtime::HollowRuntime};
 use keelstone_env::Env;
 
-use crate::{plain, World, NODE};
+use crate::{NODE, World, plain};
 
 #[derive(Debug)]
 struct Gate {

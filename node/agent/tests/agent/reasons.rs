@@ -2,11 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use super::{
-    may_mount, mounting, odd_runtime::Odd, outage::PrivateImage, plain, Agent, Arc, Env, HollowRuntime, World, NODE,
+    Agent, Arc, Env, HollowRuntime, NODE, World, may_mount, mounting, odd_runtime::Odd, outage::PrivateImage, plain,
 };
 
 #[tokio::test]

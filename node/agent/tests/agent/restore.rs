@@ -1,19 +1,20 @@
 //! After a restore of the cluster, or a new address, the node and the API agree again.
 
 use std::sync::{
-    atomic::{AtomicBool, Ordering::SeqCst},
     Mutex,
+    atomic::{AtomicBool, Ordering::SeqCst},
 };
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use keelstone_client::{Body, Client, Transport, TransportError};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
+    Agent, AgentConfig, Arc, Duration, Env, HollowRuntime, NODE, World,
     fake::{FakeApi, Fault},
-    plain, Agent, AgentConfig, Arc, Duration, Env, HollowRuntime, World, NODE,
+    plain,
 };
 
 /// Leads to the API of before the restore, then to the restored one. It checks the resourceVersions of writes to pods.

@@ -4,14 +4,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
-use keelstone_agent::{constants::CONNECTIONS_MAX, AgentConfig};
+use keelstone_agent::{AgentConfig, constants::CONNECTIONS_MAX};
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::{BoxedIo, ClientTls, ServerTls};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{fake::FakeApi, Agent, Arc, Env, HollowRuntime, World, WAIT};
+use super::{Agent, Arc, Env, HollowRuntime, WAIT, World, fake::FakeApi};
 
 struct Authority {
     certificate: String,

@@ -3,12 +3,12 @@
 use std::{any::Any, io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use keelstone_agent::{runtime::HollowRuntime, Agent, Power, ShutdownSettings};
+use keelstone_agent::{Agent, Power, ShutdownSettings, runtime::HollowRuntime};
 use keelstone_env::Env;
 use serde_json::json;
-use tokio::sync::{mpsc, Mutex};
+use tokio::sync::{Mutex, mpsc};
 
-use crate::{plain, World};
+use crate::{World, plain};
 
 #[derive(Debug)]
 struct Machine {

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use keelstone_client::{Body, Client, Transport, TransportError};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{drivers, fake::FakeApi, may_mount, outage::Process, plain, Duration, Env, World, NODE};
+use super::{Duration, Env, NODE, World, drivers, fake::FakeApi, may_mount, outage::Process, plain};
 
 fn conditions(status: &Value, field: &str) -> Vec<Value> {
     status["conditions"].as_array().into_iter().flatten().map(|condition| condition[field].clone()).collect()

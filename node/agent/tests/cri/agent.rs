@@ -7,13 +7,13 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use fake::FakeApi;
 use keelstone_agent::{
-    containerd::BUSYBOX_IMAGE, runtime::Runtime, Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings,
+    Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings, containerd::BUSYBOX_IMAGE, runtime::Runtime,
 };
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::bed::{read, Bed, WORKER};
+use super::bed::{Bed, WORKER, read};
 
 /// Longer than all that the agent itself waits for: files follow their sources within 51 s.
 const WAIT: Duration = Duration::from_secs(90);
@@ -280,7 +280,9 @@ async fn a_sub_path_never_leads_out_of_its_volume() {
     let _agent = world.agent().await;
     let mount = |extra: Value| with(json!({"name": "data", "mountPath": "/data"}), extra);
     let init = with(
-        shell("mkdir -p /data/releases/1; echo first > /data/releases/1/file; ln -s releases/1 /data/current; ln -s / /data/out"),
+        shell(
+            "mkdir -p /data/releases/1; echo first > /data/releases/1/file; ln -s releases/1 /data/current; ln -s / /data/out",
+        ),
         json!({"name": "init", "volumeMounts": [mount(json!({}))]}),
     );
     let reader = |path: &str| {

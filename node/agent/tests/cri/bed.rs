@@ -9,10 +9,10 @@ use std::{
 
 use keelstone_agent::{
     cgroups::Driver,
-    containerd::{self, Containerd, BUSYBOX_IMAGE},
+    containerd::{self, BUSYBOX_IMAGE, Containerd},
     runtime::{
-        cri::{CriOptions, CriRuntime},
         ContainerSpec, ContainerState, PodIdentity, Runtime, RuntimeError, SandboxSpec, SandboxState,
+        cri::{CriOptions, CriRuntime},
     },
 };
 use tempfile::TempDir;

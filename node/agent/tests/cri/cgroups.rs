@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use keelstone_agent::{
-    cgroups::{is_unified, Driver, Qos},
-    runtime::{cri::pb, Runtime, SandboxSpec},
+    cgroups::{Driver, Qos, is_unified},
+    runtime::{Runtime, SandboxSpec, cri::pb},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    agent::{shell, with, World},
+    agent::{World, shell, with},
     bed::{Bed, WORKER},
 };
 

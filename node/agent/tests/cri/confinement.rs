@@ -6,7 +6,7 @@ use keelstone_agent::{Agent, NodeOptions};
 use keelstone_env::Env;
 use serde_json::json;
 
-use super::agent::{shell, World};
+use super::agent::{World, shell};
 
 #[tokio::test]
 async fn a_pod_gets_no_more_processes_than_the_limit() {

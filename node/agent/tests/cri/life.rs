@@ -1,10 +1,10 @@
 //! The parts of a pod's life that only running containers show: hooks, the order of ends, shared processes.
 
 use keelstone_agent::containerd::BUSYBOX_IMAGE;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    agent::{shell, with, World},
+    agent::{World, shell, with},
     bed::read,
 };
 

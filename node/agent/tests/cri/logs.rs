@@ -4,7 +4,7 @@ use keelstone_agent::NodeOptions;
 use serde_json::json;
 
 use super::{
-    agent::{log, shell, World},
+    agent::{World, log, shell},
     bed::read,
 };
 

@@ -17,7 +17,7 @@ mod users;
 
 use std::time::Duration;
 
-use bed::{processes_with, read, script, words, Bed};
+use bed::{Bed, processes_with, read, script, words};
 use keelstone_agent::{
     logs::Rotation,
     runtime::{ContainerPhase, ContainerSpec, ContainerState, Mount, Profile, Runtime, RuntimeError, SandboxSpec},

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::agent::{get, shell, with, World};
+use super::agent::{World, get, shell, with};
 
 const MIB: u64 = 1 << 20;
 

@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Env, Listener, Net};
-use nix::sched::{setns, CloneFlags};
+use nix::sched::{CloneFlags, setns};
 
 struct InNamespace {
     namespace: String,

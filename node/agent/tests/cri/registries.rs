@@ -11,16 +11,16 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_agent::{
+    NodeOptions,
     containerd::SANDBOX_IMAGE,
     images::{CredentialProviders, ImageStore},
-    NodeOptions,
 };
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::agent::{shell, with, World};
+use super::agent::{World, shell, with};
 
 /// Serves one image under every path that starts with `prefix`, to clients with this `user:password`.
 #[derive(Clone)]

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use keelstone_agent::NodeOptions;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::agent::{log, shell, with, World};
+use super::agent::{World, log, shell, with};
 
 fn mount(name: &str, path: &str) -> Value {
     json!({"name": name, "mountPath": path})

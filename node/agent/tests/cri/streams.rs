@@ -5,24 +5,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
 use keelstone_agent::{
-    streams::spdy::{Frame, FrameReader, FrameWriter},
     Agent,
+    streams::spdy::{Frame, FrameReader, FrameWriter},
 };
 use keelstone_machinery::percent;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
     time::timeout,
 };
 use tokio_tungstenite::{
-    client_async,
-    tungstenite::{client::IntoClientRequest, Message},
-    WebSocketStream,
+    WebSocketStream, client_async,
+    tungstenite::{Message, client::IntoClientRequest},
 };
 
 use super::{
-    agent::{shell, with, World},
+    agent::{World, shell, with},
     bed::is_containerd_1,
 };
 

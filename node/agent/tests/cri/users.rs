@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use serde_json::json;
 
 use super::{
-    agent::{shell, with, World},
+    agent::{World, shell, with},
     bed::is_containerd_1,
 };
 

@@ -2,12 +2,12 @@
 
 use k8s_openapi::api::core::v1::ContainerState as ApiState;
 use keelstone_agent::{
-    pod::{status, ContainerMemory},
+    pod::{ContainerMemory, status},
     runtime::{ContainerPhase, ContainerState, SandboxState},
 };
 use serde_json::json;
 
-use super::machine::{exited, pod, Machine};
+use super::machine::{Machine, exited, pod};
 
 const CASES: &str = include_str!("containers.txt");
 

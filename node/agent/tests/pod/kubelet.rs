@@ -1,10 +1,10 @@
 //! Statuses as a kubelet of 1.37 reports them in the generated comparison (docs/contributing/parity.md).
 
-use keelstone_agent::pod::{asked, Allocation, PodMemory, ProbeState};
-use serde_json::{json, Value};
+use keelstone_agent::pod::{Allocation, PodMemory, ProbeState, asked};
+use serde_json::{Value, json};
 
 use super::{
-    machine::{delete, pod, Machine},
+    machine::{Machine, delete, pod},
     statuses::{brief, condition, of},
 };
 

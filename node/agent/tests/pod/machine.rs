@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_agent::{
-    pod::{container, grace_s, plan, Action, Plan, PodMemory},
+    pod::{Action, Plan, PodMemory, container, grace_s, plan},
     runtime::{ContainerPhase, ContainerState, SandboxState},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 pub const START_S: i64 = 1_000_000;
 const NS: i64 = 1_000_000_000;

@@ -4,7 +4,7 @@ use keelstone_agent::{
 };
 use serde_json::json;
 
-use super::machine::{delete, pod, Machine};
+use super::machine::{Machine, delete, pod};
 
 const ROUNDS: usize = 50;
 

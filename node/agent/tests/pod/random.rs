@@ -1,11 +1,11 @@
 use keelstone_agent::{
-    pod::{plan, status, Action, PodMemory},
+    pod::{Action, PodMemory, plan, status},
     runtime::{ContainerPhase, ContainerState, SandboxState},
 };
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::machine::{delete, pod, Machine, START_S};
+use super::machine::{Machine, START_S, delete, pod};
 
 const NAMES: [&str; 4] = ["init", "side", "a", "b"];
 const ROUNDS: usize = 400;

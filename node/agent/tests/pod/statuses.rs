@@ -1,8 +1,8 @@
 use k8s_openapi::api::core::v1::{ContainerState as ApiState, PodStatus};
-use keelstone_agent::pod::{status, ContainerMemory, Failure, PodMemory, ProbeState};
+use keelstone_agent::pod::{ContainerMemory, Failure, PodMemory, ProbeState, status};
 use serde_json::json;
 
-use super::machine::{delete, pod, Machine};
+use super::machine::{Machine, delete, pod};
 
 const HOST: &str = "192.0.2.1";
 const ROUNDS: usize = 50;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use domain::{
-    base::{iana::Rcode, Message, ParsedName, Rtype},
+    base::{Message, ParsedName, Rtype, iana::Rcode},
     rdata::{AllRecordData, Soa},
 };
 use tokio::time::Instant;

@@ -10,8 +10,8 @@ use std::{
     collections::BTreeMap,
     net::SocketAddr,
     sync::{
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
         Arc, Mutex, MutexGuard, PoisonError, RwLock,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -24,7 +24,7 @@ pub use query::Query;
 pub use resolvers::Resolvers;
 
 use crate::{
-    constants::{RESOLVERS_INTERVAL_MS, RESOLVER_MS_MAX, TRIES_MIN},
+    constants::{RESOLVER_MS_MAX, RESOLVERS_INTERVAL_MS, TRIES_MIN},
     entries::suffixes,
 };
 use cache::Cache;

@@ -1,5 +1,5 @@
 use domain::{
-    base::{iana::Class, name::ToName, MessageBuilder, Name, Rtype},
+    base::{MessageBuilder, Name, Rtype, iana::Class, name::ToName},
     dep::octseq::{Array, OctetsBuilder},
 };
 

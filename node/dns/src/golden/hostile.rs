@@ -1,8 +1,8 @@
-use std::sync::{atomic::Ordering::Relaxed, LazyLock};
+use std::sync::{LazyLock, atomic::Ordering::Relaxed};
 
 use domain::base::{
-    iana::{Class, Rcode},
     Message, Rtype,
+    iana::{Class, Rcode},
 };
 use proptest::prelude::*;
 

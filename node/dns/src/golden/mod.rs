@@ -5,7 +5,7 @@ mod hostile;
 use std::{fmt::Write, net::SocketAddr, sync::RwLock};
 
 use domain::{
-    base::{iana::Class, message::RecordSection, wire::ParseError, Message, MessageBuilder, Name, ParsedName, Rtype},
+    base::{Message, MessageBuilder, Name, ParsedName, Rtype, iana::Class, message::RecordSection, wire::ParseError},
     rdata::AllRecordData,
 };
 use keelstone_env::Env;

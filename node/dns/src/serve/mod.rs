@@ -5,12 +5,12 @@ pub mod udp;
 
 use std::{
     net::SocketAddr,
-    sync::{atomic::Ordering::Relaxed, PoisonError, RwLock},
+    sync::{PoisonError, RwLock, atomic::Ordering::Relaxed},
 };
 
-use domain::base::{iana::Rcode, Message, Name};
-use keelstone_env::{contain, Env};
-use rand::{rngs::SmallRng, SeedableRng};
+use domain::base::{Message, Name, iana::Rcode};
+use keelstone_env::{Env, contain};
+use rand::{SeedableRng, rngs::SmallRng};
 use tokio::time::Instant;
 
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     index::Index,
     metrics::{Exchange, Metrics, Protocol},
     question::{Question, Rejection},
-    writer::{refuse_unread, Writer},
+    writer::{Writer, refuse_unread},
     zone::{Answer, Resolution, Zone},
 };
 

@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::{Buf, BytesMut};
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use keelstone_env::{BoxedIo, Listener};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -13,7 +13,7 @@ use tokio::{
 
 use super::{Request, Server};
 use crate::{
-    constants::{CONNECTIONS_MAX, CONNECTION_IDLE_MS_MAX, CONNECTION_QUESTIONS_MAX, QUESTION_BYTES_MAX},
+    constants::{CONNECTION_IDLE_MS_MAX, CONNECTION_QUESTIONS_MAX, CONNECTIONS_MAX, QUESTION_BYTES_MAX},
     metrics::Protocol,
 };
 

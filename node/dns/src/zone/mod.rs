@@ -6,7 +6,7 @@ mod services;
 
 use std::net::IpAddr;
 
-use domain::base::{name::ToName, Name, Rtype};
+use domain::base::{Name, Rtype, name::ToName};
 
 pub use reverse::Range;
 
@@ -161,7 +161,7 @@ impl Zone {
             match lookup {
                 Lookup::End(found) => return Answer { aliases, found },
                 Lookup::Alias(_) if aliases.len() == ALIASES_MAX => {
-                    return Answer { aliases, found: Resolution::Unavailable }
+                    return Answer { aliases, found: Resolution::Unavailable };
                 }
                 Lookup::Alias(name) => {
                     lookup = match rtype {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use domain::base::Rtype;
 use keelstone_client::Object;
 
-use super::{services, Data, Lookup, Resolution, Zone};
+use super::{Data, Lookup, Resolution, Zone, services};
 use crate::index::Index;
 
 /// The longest name, `_PORT._PROTO.SERVICE.NAMESPACE.svc`, has this many labels.

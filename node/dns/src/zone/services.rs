@@ -2,9 +2,9 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use domain::base::{name::ToName, Name, Rtype};
+use domain::base::{Name, Rtype, name::ToName};
 
-use super::{is_of, names::undashed, Data, Host, Lookup, Records, Resolution};
+use super::{Data, Host, Lookup, Records, Resolution, is_of, names::undashed};
 use crate::{
     constants::SRV_RECORDS_MAX,
     index::ServiceEntry,
@@ -141,7 +141,7 @@ fn of_endpoints<'i>(endpoints: Vec<(&'i Slice, &'i Endpoint)>, ports: Ports<'_>,
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::saved::State;

@@ -7,7 +7,7 @@ use std::{
 
 use keelstone_dns::{DnsConfig, Entries, Resolvers};
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

@@ -2,7 +2,7 @@ use keelstone_dns::Entries;
 use serde_json::json;
 
 use crate::{
-    bed::{eventually, free_port, Bed},
+    bed::{Bed, eventually, free_port},
     resolver::Resolver,
 };
 

@@ -12,7 +12,7 @@ mod resolver;
 
 use std::time::Duration;
 
-use bed::{eventually, Bed};
+use bed::{Bed, eventually};
 use fake::Fault;
 use serde_json::json;
 

@@ -3,8 +3,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::{
-    bed::{eventually, free_port, Bed},
-    resolver::{Resolver, MANY},
+    bed::{Bed, eventually, free_port},
+    resolver::{MANY, Resolver},
 };
 
 #[tokio::test(flavor = "multi_thread")]

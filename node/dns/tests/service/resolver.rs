@@ -7,8 +7,8 @@ use std::{
 };
 
 use domain::{
-    base::{iana::Rcode, Message, MessageBuilder, Name, Serial, Ttl},
-    rdata::{Cname, Soa, A},
+    base::{Message, MessageBuilder, Name, Serial, Ttl, iana::Rcode},
+    rdata::{A, Cname, Soa},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

@@ -1,12 +1,12 @@
 use std::{convert::Infallible, future::Future, net::SocketAddr, time::Duration};
 
-use http::{header, Request, Response, StatusCode};
-use http_body_util::{combinators::BoxBody, BodyExt, Full};
+use http::{Request, Response, StatusCode, header};
+use http_body_util::{BodyExt, Full, combinators::BoxBody};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use keelstone_env::{BoxedIo, ClientTls, Env};
-use keelstone_ingress::{run, IngressConfig};
-use serde_json::{json, Value};
+use keelstone_ingress::{IngressConfig, run};
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},

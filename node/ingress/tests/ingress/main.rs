@@ -11,7 +11,7 @@ mod routes;
 
 use std::{net::SocketAddr, time::Duration};
 
-use bed::{ask, eventually, pod, read, Bed};
+use bed::{Bed, ask, eventually, pod, read};
 use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::client::conn::http2;

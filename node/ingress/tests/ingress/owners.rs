@@ -1,6 +1,6 @@
 //! Whatever another namespace does later, a host keeps its routes and its certificate.
 
-use keelstone_ingress::routes::{named, Routes, CONTROLLER};
+use keelstone_ingress::routes::{CONTROLLER, Routes, named};
 use proptest::{collection::vec, prelude::*, sample::select};
 
 use crate::routes::{class, ingress};

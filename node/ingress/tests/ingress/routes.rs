@@ -7,8 +7,8 @@
 use std::{fmt::Write, sync::Arc};
 
 use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
-use keelstone_ingress::routes::{host_name, Routes, CONTROLLER, DEFAULT_CLASS};
-use serde_json::{json, Value};
+use keelstone_ingress::routes::{CONTROLLER, DEFAULT_CLASS, Routes, host_name};
+use serde_json::{Value, json};
 
 /// 2026-01-01T00:00:00Z
 const NEW_YEAR_UNIX_S: i64 = 1_767_225_600;

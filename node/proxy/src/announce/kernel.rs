@@ -2,8 +2,8 @@
 
 use std::{io, net::IpAddr};
 
-use super::interface::{single, Interface};
-use crate::netlink::{attribute, find, number, Netlink, ACKNOWLEDGE};
+use super::interface::{Interface, single};
+use crate::netlink::{ACKNOWLEDGE, Netlink, attribute, find, number};
 
 const CREATE_OR_REPLACE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_REPLACE) as u16;
 

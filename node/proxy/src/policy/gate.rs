@@ -9,11 +9,11 @@ use std::{
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use keelstone_client::Store;
 use tokio::{
-    sync::{watch, Notify},
+    sync::{Notify, watch},
     time::timeout,
 };
 
-use super::{rules::Policy, Cause, Problem};
+use super::{Cause, Problem, rules::Policy};
 use crate::constants::COVER_MS_MAX;
 
 /// Addresses of pods, by `namespace/name`.

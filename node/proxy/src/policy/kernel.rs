@@ -3,9 +3,8 @@ use std::sync::Arc;
 use keelstone_env::Env;
 
 use super::{
-    frame,
+    Cause, Gate, frame,
     ports::{LocalPod, Ports},
-    Cause, Gate,
 };
 use crate::{
     family::Family,

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     family::Family,
     objects::Protocol,
-    table::{name_hash, word, Part},
+    table::{Part, name_hash, word},
 };
 
 /// The policies that hold for pods of this node, and what they ask for.

@@ -1,11 +1,11 @@
 use std::net::IpAddr;
 
-use k8s_openapi::{api::core::v1 as core, NamespaceResourceScope};
+use k8s_openapi::{NamespaceResourceScope, api::core::v1 as core};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    objects::{address, number, Protocol},
-    reduced::{reduced, Meta},
+    objects::{Protocol, address, number},
+    reduced::{Meta, reduced},
 };
 
 /// A pod as policies see it. One that has ended, or is on its node's network, has no addresses here: policies neither

@@ -5,7 +5,7 @@ use keelstone_client::Client;
 use super::Gate;
 use crate::{
     constants::START_GRACE_S,
-    warnings::{node_reference, Warning, Warnings},
+    warnings::{Warning, Warnings, node_reference},
 };
 
 /// Records an event about the Node for as long as its policies are not enforced. Runs until it is dropped.

@@ -14,7 +14,7 @@ use super::pod::Pod;
 use crate::{
     constants::{POLICY_RULES_MAX, POLICY_SELECTORS_MAX},
     family::Family,
-    objects::{number, range, Protocol},
+    objects::{Protocol, number, range},
     table::name_hash,
 };
 

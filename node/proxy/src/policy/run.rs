@@ -5,20 +5,19 @@ use std::{
     time::Duration,
 };
 
-use http::{header::WARNING, Method};
+use http::{Method, header::WARNING};
 use k8s_openapi::api::{core::v1::Namespace, networking::v1::NetworkPolicy};
 use keelstone_client::{
     Client, ClientResult, Index, Informer, InformerOptions, ListOptions, Object, Store, StoreEvent,
 };
 
 use super::{
-    frame,
+    Cause, frame,
     gate::{Addresses, Gate},
     kernel::Kernel,
     plan::Policies,
     pod::Pod,
     rules::Policy,
-    Cause,
 };
 use crate::{
     constants::{UNREADABLE_RETRY_MS, UNSERVED_MS},

@@ -6,21 +6,17 @@ use ipnet::IpNet;
 use serde_json::Value;
 
 use super::{
-    plan::{gateway, mac, Device, Hop, Kind, Routes, Tunnel},
     MARK,
+    plan::{Device, Hop, Kind, Routes, Tunnel, gateway, mac},
 };
 use crate::{
-    constants::{CLOSED_METRIC, REPLIES_TABLE, VXLAN_PORT},
     Family,
+    constants::{CLOSED_METRIC, REPLIES_TABLE, VXLAN_PORT},
 };
 
 /// The VXLAN network identifier.
 pub fn vni(family: Family) -> u32 {
-    if family == Family::V4 {
-        7504
-    } else {
-        7506
-    }
+    if family == Family::V4 { 7504 } else { 7506 }
 }
 
 fn address(value: &Value) -> Option<IpAddr> {

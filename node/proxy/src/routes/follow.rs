@@ -6,9 +6,9 @@ use k8s_openapi::api::{coordination::v1::Lease, discovery::v1::EndpointSlice};
 use keelstone_client::{Client, Informer, InformerOptions, Object, Subscription};
 
 use super::{
-    keys::{master_annotation, Key, MASTERS_LEASE, MASTERS_NAMESPACE},
-    machines::{Machines, Neighbour, Peer},
     Role, RoutesConfig,
+    keys::{Key, MASTERS_LEASE, MASTERS_NAMESPACE, master_annotation},
+    machines::{Machines, Neighbour, Peer},
 };
 use crate::{
     constants::MASTERS_WAIT_MS_MAX,

@@ -19,11 +19,7 @@ pub fn turn_on(setting: &str) -> io::Result<()> {
 
 /// The option of `ip` that selects a family.
 pub fn option(family: Family) -> &'static str {
-    if family == Family::V4 {
-        "-4"
-    } else {
-        "-6"
-    }
+    if family == Family::V4 { "-4" } else { "-6" }
 }
 
 /// The entries that `ip` or `bridge` lists.

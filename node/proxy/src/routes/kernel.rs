@@ -7,18 +7,17 @@ use keelstone_env::Env;
 use serde_json::Value;
 
 use super::{
-    changes, ip,
+    MARK, changes, ip,
     keys::{self, Key},
     machines::Machines,
-    plan::{closed, Device, Plan, Routes, Tunnel},
+    plan::{Device, Plan, Routes, Tunnel, closed},
     rules,
     wireguard::WireGuard,
-    MARK,
 };
 use crate::{
+    Family,
     constants::{REPLIES_MARK, REPLIES_TABLE, TUNNEL_TABLE},
     nft::{Nft, PacketFilter},
-    Family,
 };
 
 #[derive(Default)]

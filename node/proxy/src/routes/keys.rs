@@ -3,12 +3,12 @@
 
 use std::{fmt, io, net::IpAddr};
 
-use base64::{prelude::BASE64_STANDARD, Engine};
+use base64::{Engine, prelude::BASE64_STANDARD};
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Node};
 use keelstone_client::{Client, ClientResult, Patch, PatchOptions};
 use keelstone_env::Env;
 use serde::Serialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{ip, plan::Device, wireguard::WireGuard};
 use crate::constants::WIREGUARD_KEY_S_MAX;

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::keys::{Key, NODE_ANNOTATION};
 use crate::{
-    objects::{is_special, range, Node},
-    reduced::{reduced, Meta},
     Family,
+    objects::{Node, is_special, range},
+    reduced::{Meta, reduced},
 };
 
 /// A node with the ranges of its pods.
@@ -135,7 +135,7 @@ pub fn overlaps(taken: &BTreeSet<IpNet>, range: &IpNet) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -36,10 +36,10 @@ use self::{
     plan::Plan,
 };
 use crate::{
+    Family,
     constants::{CHECK_INTERVAL_MS, PODS_TABLE, ROUTES_RETRY_MS},
     nft::{Nft, PacketFilter},
-    warnings::{node_reference, Warning, Warnings},
-    Family,
+    warnings::{Warning, Warnings, node_reference},
 };
 
 /// The routing protocol by which our routes are told from others. It is also our devices' group and our rule's

@@ -10,11 +10,11 @@ use sha2::{Digest, Sha256};
 
 use super::{
     keys::Key,
-    machines::{overlaps, Machines, Peer},
+    machines::{Machines, Peer, overlaps},
 };
 use crate::{
-    constants::{ETHERNET_MTU, TUNNEL_MTU_MIN, WIREGUARD_PORT},
     Family,
+    constants::{ETHERNET_MTU, TUNNEL_MTU_MIN, WIREGUARD_PORT},
 };
 
 /// What the kernel knows about the machines' own network.

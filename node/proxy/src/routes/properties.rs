@@ -8,9 +8,9 @@ use proptest::prelude::*;
 use super::{
     keys::Key,
     machines::{Machines, Neighbour, Peer},
-    plan::{gateway, mac, Device, Kind, Path, Plan, Underlay},
+    plan::{Device, Kind, Path, Plan, Underlay, gateway, mac},
 };
-use crate::{constants::TUNNEL_MTU_MIN, reduced::Meta, Family};
+use crate::{Family, constants::TUNNEL_MTU_MIN, reduced::Meta};
 
 #[derive(Clone, Debug)]
 struct Machine {

@@ -10,8 +10,8 @@ use super::{
     plan::{Device, Tunnel},
 };
 use crate::{
-    constants::{MASQUERADE_MARK, PODS_TABLE, REPLIES_MARK, TUNNEL_TABLE, VXLAN_PORT},
     Family,
+    constants::{MASQUERADE_MARK, PODS_TABLE, REPLIES_MARK, TUNNEL_TABLE, VXLAN_PORT},
 };
 
 /// Both tables have this chain.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io, net::IpAddr};
 
 use super::plan::{Device, Path, Underlay};
-use crate::netlink::{attribute, find, number, socket_family, Netlink, ACKNOWLEDGE};
+use crate::netlink::{ACKNOWLEDGE, Netlink, attribute, find, number, socket_family};
 
 /// The size of `rtmsg`, and the place of the route's type in it.
 const ROUTE_BYTES: usize = 12;

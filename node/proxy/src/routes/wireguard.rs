@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     constants::{WIREGUARD_KEEPALIVE_S, WIREGUARD_PORT},
-    netlink::{attribute, each, find, number, socket_family, Netlink, ACKNOWLEDGE, DUMP, NESTED},
+    netlink::{ACKNOWLEDGE, DUMP, NESTED, Netlink, attribute, each, find, number, socket_family},
 };
 
 /// Headers of requests: the command and the version.

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
-use super::item::{digest, Item};
+use super::item::{Item, digest};
 
 /// The change to one item.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, fmt::Write, io, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{listing, DesiredItems, Frame, Part};
+use super::{DesiredItems, Frame, Part, listing};
 use crate::{constants::EMPTIED_MS_MIN, nft::PacketFilter};
 
 /// Keeps a table of the kernel as its owners want it.

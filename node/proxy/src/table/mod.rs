@@ -13,9 +13,9 @@ mod listing;
 pub use changes::Changes;
 pub use desired::DesiredItems;
 pub use frame::Frame;
-pub use item::{digest, name_hash, word, Item, Part, SetName};
+pub use item::{Item, Part, SetName, digest, name_hash, word};
 pub use keeper::Keeper;
-pub use listing::{read, ListedItems};
+pub use listing::{ListedItems, read};
 
 #[deprecated(since = "0.2.0", note = "use `ListedItems`")]
 pub type Found = ListedItems;

@@ -13,7 +13,7 @@ use std::{
 
 use keelstone_client::Client;
 use keelstone_proxy::ProxyConfig;
-use nix::sched::{setns, CloneFlags};
+use nix::sched::{CloneFlags, setns};
 use tokio::sync::oneshot;
 
 pub const NODE: &str = "192.168.77.1";
@@ -130,9 +130,11 @@ impl Bed {
                 });
             }
         });
-        thread::spawn(move || loop {
-            let Ok((_, peer)) = udp.recv_from(&mut [0; 8]) else { return };
-            let _ = udp.send_to(format!("{host} {}", peer.ip()).as_bytes(), peer);
+        thread::spawn(move || {
+            loop {
+                let Ok((_, peer)) = udp.recv_from(&mut [0; 8]) else { return };
+                let _ = udp.send_to(format!("{host} {}", peer.ip()).as_bytes(), peer);
+            }
         });
     }
 

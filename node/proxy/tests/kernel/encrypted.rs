@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use crate::{
-    site::{Machine, Site, MASTER, W2, W3, W4},
+    site::{MASTER, Machine, Site, W2, W3, W4},
     until,
 };
 

@@ -4,7 +4,7 @@ use std::io::ErrorKind::TimedOut;
 
 use serde_json::json;
 
-use super::{bed::Bed, cluster, config, endpoints, policy, service, until, A, B, NODE, OUTSIDE};
+use super::{A, B, NODE, OUTSIDE, bed::Bed, cluster, config, endpoints, policy, service, until};
 
 fn pods_get_through(program: &str) {
     let Some(bed) = Bed::new(program) else { return };

@@ -19,8 +19,8 @@ use std::{
 
 use bed::{Bed, NODE, OUTSIDE};
 use fake::{FakeApi, Fault};
-use keelstone_proxy::{announce::FloatingAddress, routes, ProxyConfig};
-use serde_json::{json, Value};
+use keelstone_proxy::{ProxyConfig, announce::FloatingAddress, routes};
+use serde_json::{Value, json};
 
 const A: &str = "10.88.1.2";
 const B: &str = "10.88.1.3";

@@ -8,7 +8,7 @@ use std::{
 use serde_json::json;
 
 use crate::{
-    site::{Machine, Site, MASTER, W2, W3, W4},
+    site::{MASTER, Machine, Site, W2, W3, W4},
     until,
 };
 

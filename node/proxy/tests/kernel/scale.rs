@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{bed::Bed, cluster, config, endpoints, service, A, B};
+use super::{A, B, bed::Bed, cluster, config, endpoints, service};
 
 const SERVICES: u32 = 10_000;
 

@@ -11,10 +11,10 @@ use std::{
 };
 
 use keelstone_proxy::{
-    routes::{self, RoutesConfig},
     IpNet, ProxyConfig,
+    routes::{self, RoutesConfig},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     bed::{Bed, Running},

@@ -4,8 +4,8 @@ use std::{
     collections::BTreeMap,
     io,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -17,10 +17,10 @@ use http_body_util::{BodyExt, Full};
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::Env;
 use keelstone_proxy::{
-    policy::{self, Gate, StartingPod},
     BridgePort, PacketFilter,
+    policy::{self, Gate, StartingPod},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::fake::{FakeApi, Fault};
 

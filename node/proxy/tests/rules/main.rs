@@ -11,13 +11,13 @@ mod world;
 use std::fmt::Write;
 
 use keelstone_proxy::{
+    Family, PacketFilter,
     frame::frame,
     table::{Keeper, Part},
-    Family, PacketFilter,
 };
 use model::{Model, Table};
 use proptest::prelude::*;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 use world::World;
 

@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_proxy::PacketFilter;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {

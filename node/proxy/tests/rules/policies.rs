@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
 use keelstone_proxy::{
-    policy::{frame, plan::Policies, pod::Pod, rules::Policy},
     Family,
+    policy::{frame, plan::Policies, pod::Pod, rules::Policy},
 };
 use proptest::{prelude::*, sample::select};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// `policies.txt` has cases (`== TITLE`) of objects, each with what is wanted below it.
 #[test]
@@ -272,7 +272,7 @@ impl Table {
                 ["ct", ..] => (false, 0),
                 ["ip", "saddr", ".", "ip", "daddr", "@loops", ..] => (packet.from == packet.to, 6),
                 ["ip", name, "vmap", map] => {
-                    return self.elements.get(&format!("{}: {}", &map[1..], field(name))).cloned()
+                    return self.elements.get(&format!("{}: {}", &map[1..], field(name))).cloned();
                 }
                 ["ip", "daddr", ".", protocol, "dport", set, ..] => {
                     let element = format!("{}: {} . {}", &set[1..], field("daddr"), packet.port);

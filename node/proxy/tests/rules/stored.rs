@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use keelstone_proxy::ProxyConfig;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::{
     fake::FakeApi,

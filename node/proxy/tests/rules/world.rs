@@ -3,13 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use keelstone_proxy::{
-    frame,
+    Family, ProxyConfig, frame,
     objects::{Node, Service, Slice},
     service,
     table::Part,
-    Family, ProxyConfig,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 pub const NODE: &str = "here";
 

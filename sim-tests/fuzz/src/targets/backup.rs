@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes};
 use keelstone_backup::{
+    BackupError,
     archive::{Change, Frame, LeaseMark, SegmentReader},
     bbolt::{self, Bolt, BoltWriter, Bucket, Value},
     etcd::{self, About, Epoch, EtcdFile, EtcdSnapshot, ImportPlace},
-    BackupError,
 };
 use keelstone_etcd_api::mvccpb::KeyValue;
 use keelstone_mvcc::{Applied, Mvcc};
 
 use super::store::{content, empty_state, sample_state};
-use crate::{input, sandbox, Target};
+use crate::{Target, input, sandbox};
 
 pub const TARGET: Target = Target {
     name: "backup",

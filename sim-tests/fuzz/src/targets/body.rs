@@ -9,7 +9,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{input, json, Target};
+use crate::{Target, input, json};
 
 pub const TARGET: Target = Target {
     name: "body",

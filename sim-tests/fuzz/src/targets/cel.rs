@@ -5,10 +5,10 @@ use std::{
     sync::LazyLock,
 };
 
-use keelstone_cel::{constants::CALL_COST_MAX, DeviceSelector, Env, Inputs, Program, Type, Value};
+use keelstone_cel::{DeviceSelector, Env, Inputs, Program, Type, Value, constants::CALL_COST_MAX};
 use serde_json::json;
 
-use crate::{input, Target};
+use crate::{Target, input};
 
 pub const TARGET: Target = Target {
     name: "cel",

@@ -1,14 +1,13 @@
 //! Custom resources: schemas with their rules, the JSONPath of columns, and the formats of texts.
 
 use keelstone_custom::{
-    definition,
-    parsers::{has_format, JsonPath},
-    Version,
+    Version, definition,
+    parsers::{JsonPath, has_format},
 };
 use keelstone_machinery::{codec, field::Causes, schema::CustomFields, testing};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use crate::{input, json, Target};
+use crate::{Target, input, json};
 
 pub const TARGET: Target = Target {
     name: "custom",

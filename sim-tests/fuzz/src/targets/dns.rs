@@ -2,11 +2,11 @@
 
 use std::sync::LazyLock;
 
-use domain::base::{iana::Rcode, Message, MessageBuilder, Name, Rtype};
+use domain::base::{Message, MessageBuilder, Name, Rtype, iana::Rcode};
 use keelstone_dns::parsers::{Index, Question, Reply, Resolution, State, Writer, Zone};
-use rand::{rngs::SmallRng, SeedableRng};
+use rand::{SeedableRng, rngs::SmallRng};
 
-use crate::{input, sandbox, Target};
+use crate::{Target, input, sandbox};
 
 pub const TARGET: Target = Target {
     name: "dns",

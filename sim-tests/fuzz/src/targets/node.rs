@@ -6,11 +6,11 @@ use keelstone_agent::{
     constants::VARIABLES_BYTES_MAX,
     images::ImageName,
     logs,
-    parsers::{env_file, expand, Credentials},
+    parsers::{Credentials, env_file, expand},
 };
 use serde_json::json;
 
-use crate::{input, Target};
+use crate::{Target, input};
 
 pub const TARGET: Target = Target {
     name: "node",

@@ -10,7 +10,7 @@ use keelstone_wal::{LogEntry, Wal, WalOptions};
 use prost::Message;
 
 use super::store::{apply, command, content, empty_state, sample_ops, sample_state};
-use crate::{input, sandbox, Target};
+use crate::{Target, input, sandbox};
 
 pub const TARGET: Target = Target {
     name: "replication",

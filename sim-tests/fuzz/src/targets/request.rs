@@ -1,9 +1,9 @@
 //! What the API server reads of a request before its body, and the pages that its proxy rewrites.
 
 use http::Method;
-use keelstone_apiserver::parsers::{html, negotiate, percent_encode, urls, Encoding, Form, Query, RequestInfo};
+use keelstone_apiserver::parsers::{Encoding, Form, Query, RequestInfo, html, negotiate, percent_encode, urls};
 
-use crate::{input, Target};
+use crate::{Target, input};
 
 pub const TARGET: Target = Target {
     name: "request",

@@ -7,7 +7,7 @@ use keelstone_agent::{
     streams::spdy::{Decoder, Encoder, Frame, SpdyError},
 };
 
-use crate::{input, Target};
+use crate::{Target, input};
 
 pub const TARGET: Target = Target {
     name: "spdy",

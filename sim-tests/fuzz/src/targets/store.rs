@@ -8,24 +8,24 @@ use std::{
     time::Duration,
 };
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use futures::FutureExt;
 use http_body::{Body, Frame};
 use keelstone_engine::MemEngine;
 use keelstone_etcd_api::pb;
 use keelstone_mvcc::{
-    check, AuthChange, AuthCommand, AuthEnable, Command, Entry, Mvcc, MvccError, MvccOptions, Op, Payload, Reply,
+    AuthChange, AuthCommand, AuthEnable, Command, Entry, Mvcc, MvccError, MvccOptions, Op, Payload, Reply, check,
 };
 use keelstone_store_server::{
     flags,
-    parsers::{frames, json, values::Values, Tokens},
+    parsers::{Tokens, frames, json, values::Values},
 };
 use prost::Message;
 use prost_reflect::DescriptorPool;
 use ring::hmac;
 
-use crate::{input, sandbox, Target};
+use crate::{Target, input, sandbox};
 
 pub const TARGET: Target = Target {
     name: "store",

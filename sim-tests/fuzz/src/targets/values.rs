@@ -1,6 +1,6 @@
 //! The small languages in fields and parameters.
 
-use jiff::{tz::TimeZone, Timestamp};
+use jiff::{Timestamp, tz::TimeZone};
 use keelstone_controllers::job::indexes::Indexes;
 use keelstone_cron::Schedule;
 use keelstone_machinery::{
@@ -13,7 +13,7 @@ use keelstone_machinery::{
 };
 use keelstone_storage::parsers::ContinueToken;
 
-use crate::{input, Target};
+use crate::{Target, input};
 
 pub const TARGET: Target = Target {
     name: "values",
@@ -105,7 +105,7 @@ fn name(bytes: &[u8]) -> Option<()> {
 
 /// Takes a token, or the JSON within one. A token is the same once written and read, and stays below its prefix.
 fn continue_token(bytes: &[u8]) -> Option<()> {
-    use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+    use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
     let text = if bytes.starts_with(b"{") { URL_SAFE_NO_PAD.encode(bytes) } else { input::text(bytes)?.to_owned() };
     let token = ContinueToken::decode(&text).ok()?;
     assert!(!format!("/{}/", token.start).contains("/../") && !token.start.starts_with('/'));

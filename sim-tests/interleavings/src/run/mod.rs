@@ -3,22 +3,22 @@ mod settle;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use keelstone_checkers::{commit_quorum, state_hash::StateHashes, terms::Terms, Violation};
+use keelstone_checkers::{Violation, commit_quorum, state_hash::StateHashes, terms::Terms};
 use keelstone_env::{
     bug::{self, Bug},
     fault,
 };
 use keelstone_world::{EventHash, SeededRandom};
 use madsim::{
+    Config,
     runtime::{Handle, Runtime},
     time::TimeHandle,
-    Config,
 };
-use tokio::time::{sleep, timeout, Instant};
+use tokio::time::{Instant, sleep, timeout};
 use tracing_subscriber::{
+    Layer,
     filter::{LevelFilter, Targets},
     layer::SubscriberExt,
-    Layer,
 };
 
 use crate::{

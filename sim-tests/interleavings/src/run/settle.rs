@@ -6,7 +6,7 @@ use std::time::Duration;
 use keelstone_checkers::Violation;
 use keelstone_mvcc::Op;
 use keelstone_workloads::requests::{op, put, txn};
-use tokio::time::{sleep, timeout, Instant};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::World;
 use crate::{constants::*, workloads};

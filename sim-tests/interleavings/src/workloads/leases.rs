@@ -7,8 +7,8 @@ use std::{
 };
 
 use keelstone_checkers::{
-    lease::{self, Session, Step},
     Ending, Event, Violation,
+    lease::{self, Session, Step},
 };
 use keelstone_env::Random;
 use keelstone_etcd_api::pb;
@@ -17,9 +17,9 @@ use keelstone_workloads::requests::{get, put};
 use keelstone_world::SeededRandom;
 use tokio::{task::JoinHandle, time::sleep};
 
-use super::{think, write, Load, Workload};
+use super::{Load, Workload, think, write};
 use crate::{
-    cluster::{moment_us, Client},
+    cluster::{Client, moment_us},
     constants::LEASE_TTL_S,
 };
 

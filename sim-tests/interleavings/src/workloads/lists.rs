@@ -3,21 +3,21 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    append_list::{self, Step, Txn},
     Ending, Event, Violation,
+    append_list::{self, Step, Txn},
 };
 use keelstone_env::Random;
 use keelstone_mvcc::Op;
 use keelstone_workloads::{
-    requests::{get, guarded, put, text},
     ListClient,
+    requests::{get, guarded, put, text},
 };
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{think, write, Load, Workload};
+use super::{Load, Workload, think, write};
 use crate::{
-    cluster::{moment_us, CallError, Client},
+    cluster::{CallError, Client, moment_us},
     looks::Looks,
 };
 

@@ -8,7 +8,7 @@ use keelstone_workloads::requests::{get, revision};
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{think, Load, Workload};
+use super::{Load, Workload, think};
 use crate::cluster::Client;
 
 const THINK_MS_MAX: u64 = 400;

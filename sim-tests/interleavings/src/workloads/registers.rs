@@ -3,19 +3,19 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    durability, linearizability, reads, Call, Ending, Event, History, Operation, Outcome, Violation,
+    Call, Ending, Event, History, Operation, Outcome, Violation, durability, linearizability, reads,
 };
 use keelstone_env::Random;
 use keelstone_mvcc::Op;
 use keelstone_workloads::{
-    registers::{read, request, Request},
     RegisterClient,
+    registers::{Request, read, request},
 };
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{think, write, Load, Workload};
-use crate::cluster::{moment_us, CallError, Client};
+use super::{Load, Workload, think, write};
+use crate::cluster::{CallError, Client, moment_us};
 
 const CLIENTS: u32 = 4;
 const KEYS: u64 = 4;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_raft::model::decisions::is_quorum;
 
-use super::{spend, starts, Entry, State, Store, Vote, TWO_LEADERS};
-use crate::{needs, Allowed, Rule};
+use super::{Entry, State, Store, TWO_LEADERS, Vote, spend, starts};
+use crate::{Allowed, Rule, needs};
 
 /// No member has this id. A vote for it closes a term to all candidates.
 pub const NOBODY: u64 = 0;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use keelstone_raft::model::decisions::read_index;
 
-use super::{spend, Entry, State, Store, Vote, STALE_READ};
-use crate::{needs, Allowed, Rule};
+use super::{Entry, STALE_READ, State, Store, Vote, spend};
+use crate::{Allowed, Rule, needs};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Read {

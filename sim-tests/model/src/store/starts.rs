@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use keelstone_raft::model::decisions::{catch_up_target, has_enough_founders};
 
 use super::{
-    raft::{Role, NOBODY},
-    spend, Entry, Member, Report, State, Store, Vote,
+    Entry, Member, Report, State, Store, Vote,
+    raft::{NOBODY, Role},
+    spend,
 };
-use crate::{needs, Allowed, Rule};
+use crate::{Allowed, Rule, needs};
 
 /// What a member has heard from the others since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

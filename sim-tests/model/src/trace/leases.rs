@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_checkers::{
-    fence::{self, FencedWrite},
-    objects::{text, Change},
     Event, Violation,
+    fence::{self, FencedWrite},
+    objects::{Change, text},
 };
-use keelstone_machinery::fence::{FencingToken, FENCE_ANNOTATION};
+use keelstone_machinery::fence::{FENCE_ANNOTATION, FencingToken};
 
 use super::Replay;
 use crate::fence::{Fence, Step, Token};

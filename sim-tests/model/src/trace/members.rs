@@ -10,8 +10,9 @@ use crate::{
     evidence::{self, Evidence},
     restores::{self, Restores},
     store::{
+        Entry, Report, Step, Store, Vote, Voters,
         raft::{self, Role},
-        reads, starts, Entry, Report, Step, Store, Vote, Voters,
+        reads, starts,
     },
 };
 

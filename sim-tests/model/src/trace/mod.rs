@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use keelstone_checkers::Violation;
 pub use leases::check_leases;
-pub use members::{check_members, Coverage};
+pub use members::{Coverage, check_members};
 
 use crate::{Refusal, Spec};
 

@@ -1,9 +1,9 @@
 //! A limit that docs/guides/members.md names: with five members, a copy needs the answers of only three.
 
 use keelstone_model::{
-    store::{raft, starts, Bounds, Entry, Report, Step, Store, Vote, TWO_LEADERS},
-    trace::Replay,
     Rules,
+    store::{Bounds, Entry, Report, Step, Store, TWO_LEADERS, Vote, raft, starts},
+    trace::Replay,
 };
 
 #[test]

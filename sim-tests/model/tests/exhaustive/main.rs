@@ -5,13 +5,13 @@ mod five_members;
 mod rules;
 mod traces;
 
-use explore::{explore, Counterexample, Search};
+use explore::{Counterexample, Search, explore};
 use keelstone_model::{
+    Rules,
     evidence::Evidence,
     fence::{self, Fence},
     restores::Restores,
     store::{self, Store},
-    Rules,
 };
 
 /// A model within its bounds.

@@ -1,6 +1,6 @@
 //! Each rule is needed: without it, and with all others, a check that passes otherwise finds a counterexample.
 
-use keelstone_model::{evidence, fence, restores, store, Rule, Rules};
+use keelstone_model::{Rule, Rules, evidence, fence, restores, store};
 
 use crate::{explore::Search, *};
 

@@ -1,17 +1,17 @@
 //! Written traces for the parts of the validation whose planted bugs take long to simulate.
 
 use keelstone_checkers::{
+    Event as LogEvent, Violation,
     fence::{FencedWrite, Trace},
     objects::Change,
-    Event as LogEvent, Violation,
 };
 use keelstone_model::{
-    trace::{check_leases, check_members, Coverage},
     Rule,
+    trace::{Coverage, check_leases, check_members},
 };
 use keelstone_raft::model::{
-    trace::{record, Event, Process},
     Entry, Lineage, Testimony, Vote,
+    trace::{Event, Process, record},
 };
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 use keelstone_env::Random;
 use keelstone_world::SeededRandom;
 
-use super::{kind::Act, schedule, Fault, Hosts, Kind};
-use crate::constants::{FAULTS_BEGIN_MS, FAULT_MS_MAX, FAULT_MS_MIN};
+use super::{Fault, Hosts, Kind, kind::Act, schedule};
+use crate::constants::{FAULT_MS_MAX, FAULT_MS_MIN, FAULTS_BEGIN_MS};
 
 const ACTS: usize = 8;
 /// Between the earliest times of two acts. Most acts take longer, and the next one follows at once.

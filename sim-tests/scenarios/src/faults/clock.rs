@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{kind::Clock, Effect, Fault, Nemesis};
+use super::{Effect, Fault, Nemesis, kind::Clock};
 
 pub fn inject(nemesis: &mut Nemesis, now: Duration, kind: Clock, fault: &Fault) -> Effect {
     let Some((name, host)) = nemesis.first_host(fault) else { return Effect::Nothing };

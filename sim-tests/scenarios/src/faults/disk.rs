@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use keelstone_world::{DiskFaults, Host, OFFLOAD_DELAY_US_MAX};
 
-use super::{kind::Disk, Effect, Fault, Kind, Nemesis};
+use super::{Effect, Fault, Kind, Nemesis, kind::Disk};
 
 /// Whether a process that ends with this error names its disk.
 pub fn is_named(error: &str) -> bool {

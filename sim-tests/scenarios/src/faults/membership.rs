@@ -11,14 +11,14 @@
 use std::time::Duration;
 
 use keelstone_env::Random;
-use keelstone_raft::{constants::FEATURE_LEVEL, MemberChange, RaftStatus};
+use keelstone_raft::{MemberChange, RaftStatus, constants::FEATURE_LEVEL};
 use keelstone_world::SeededRandom;
 use turmoil::Sim;
 
-use super::{kind::Membership, Effect, Fault, Hosts, Kind, Nemesis};
+use super::{Effect, Fault, Hosts, Kind, Nemesis, kind::Membership};
 use crate::{
     constants::*,
-    member::{peer_url, Members, Order},
+    member::{Members, Order, peer_url},
 };
 
 /// How often the operator looks, and asks again for what is not so yet.

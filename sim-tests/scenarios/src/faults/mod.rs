@@ -59,7 +59,7 @@ pub use disk::is_named as names_disk;
 pub use hardware::{set as set_hardware, start_spell};
 pub use kind::{Act, Clock, Disk, Fault, Kind, Network, Process, Step};
 pub use quorum::Others;
-pub use schedule::{draw, lanes, Hosts};
+pub use schedule::{Hosts, draw, lanes};
 
 use keelstone_world::{Host, SeededRandom};
 use turmoil::Sim;
@@ -85,11 +85,7 @@ impl Effect {
     }
 
     fn once_if(struck: bool) -> Self {
-        if struck {
-            Self::Once
-        } else {
-            Self::Nothing
-        }
+        if struck { Self::Once } else { Self::Nothing }
     }
 }
 

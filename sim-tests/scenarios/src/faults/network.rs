@@ -5,7 +5,7 @@ use std::time::Duration;
 use keelstone_env::Random;
 use turmoil::Sim;
 
-use super::{kind::Network, Effect, Fault, Nemesis};
+use super::{Effect, Fault, Nemesis, kind::Network};
 use crate::constants::*;
 
 pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Network, fault: &Fault) -> Effect {

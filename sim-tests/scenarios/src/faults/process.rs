@@ -3,7 +3,7 @@
 use keelstone_world::PowerCut;
 use turmoil::Sim;
 
-use super::{kind::Process, Effect, Fault, Nemesis};
+use super::{Effect, Fault, Nemesis, kind::Process};
 use crate::member::Order;
 
 pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Process, fault: &Fault) -> Effect {

@@ -4,8 +4,9 @@ use keelstone_env::Random;
 use keelstone_world::SeededRandom;
 
 use super::{
+    Fault, Kind,
     kind::{Clock, Disk, Network, Process},
-    membership, Fault, Kind,
+    membership,
 };
 use crate::constants::*;
 
@@ -234,11 +235,7 @@ impl Draw<'_> {
                 let cut: Vec<_> =
                     pairs.filter(|&(i, j)| far(i, j)).map(|(i, j)| (hosts[i].clone(), hosts[j].clone())).collect();
                 // Three hosts in a ring see each other.
-                if cut.is_empty() {
-                    vec![(one, others[0].clone())]
-                } else {
-                    cut
-                }
+                if cut.is_empty() { vec![(one, others[0].clone())] } else { cut }
             }
         }
     }

@@ -5,26 +5,25 @@ use std::time::Duration;
 
 use keelstone_agent::runtime::ContainerPhase;
 use keelstone_checkers::{
-    converged, epochs,
+    Violation, converged, epochs,
     restored::{self, Moment, State},
     truthful::{self, Answer, Trouble},
-    Violation,
 };
 use keelstone_client::{
     Client, ClientResult, DeleteOptions, DynamicObject, ListOptions, Object, TcpOptions, TcpTransport,
 };
-use keelstone_lifecycle::{config::KEYS, layout::ENCRYPTION, plan::API_PORT, Role};
+use keelstone_lifecycle::{Role, config::KEYS, layout::ENCRYPTION, plan::API_PORT};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_status::{ClusterStatus, Health, Problem, Reason};
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
+    COMMANDS,
     machine::Machine,
     now,
     operator::{Checked, Operator},
     user::{self, DEPLOYMENTS, POLICIES, PORTS_FROM, SERVICES, WEB},
-    COMMANDS,
 };
 use crate::{constants::LIVENESS_TIME_MAX, node_network::resolve};
 

@@ -8,7 +8,7 @@ use keelstone_client::{Client, ClientResult};
 use keelstone_env::Random;
 use keelstone_etcd_api::pb;
 use keelstone_history::{Changes, Reach};
-use keelstone_lifecycle::{plan::API_PORT, Role};
+use keelstone_lifecycle::{Role, plan::API_PORT};
 use keelstone_machinery::meta;
 use keelstone_storage::decode_stored;
 use keelstone_world::SeededRandom;
@@ -16,10 +16,10 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
+    HISTORY,
     machine::Machine,
     operator::{Checked, Fleet, Operator},
     user::Ledger,
-    HISTORY,
 };
 use crate::constants::LIVENESS_TIME_MAX;
 
@@ -41,11 +41,7 @@ pub struct Sample {
 type Objects = BTreeMap<String, (i64, Value)>;
 
 fn labels(resource: &str, object: &Value) -> Value {
-    if resource == "secrets" {
-        Value::Null
-    } else {
-        object["metadata"]["labels"].clone()
-    }
+    if resource == "secrets" { Value::Null } else { object["metadata"]["labels"].clone() }
 }
 
 fn sample(fleet: &Fleet, master: &Machine, random: &SeededRandom) -> Option<Sample> {

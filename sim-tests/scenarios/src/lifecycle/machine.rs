@@ -9,10 +9,10 @@ use std::{
 use keelstone_agent::runtime::HollowMachine;
 use keelstone_client::{DynamicObject, Store};
 use keelstone_env::Env;
-use keelstone_lifecycle::{config::Section, pki::Pki, record::Settings, Identity, Role};
+use keelstone_lifecycle::{Identity, Role, config::Section, pki::Pki, record::Settings};
 use keelstone_world::{DiskImage, Host, Presence};
 
-use super::{master, worker, Site, TICK};
+use super::{Site, TICK, master, worker};
 use crate::{node_network::Kernel, simulation::Wish};
 
 /// `RestartSec` of the units.

@@ -8,32 +8,32 @@ use keelstone_apiserver::{ApiServerConfig, Encryption};
 use keelstone_backup::archive::RecorderOptions;
 use keelstone_checkers::Violation;
 use keelstone_controllers::{
-    node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig, AccountKey, ControllersConfig,
+    AccountKey, ControllersConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig,
 };
 use keelstone_engine::{MemEngine, MemOptions};
-use keelstone_env::{follow_files, unusable_file, Env};
+use keelstone_env::{Env, follow_files, unusable_file};
 use keelstone_lifecycle::{
-    config::{ClusterConfig, Section, KEYS},
+    Role,
+    config::{ClusterConfig, KEYS, Section},
     layout::{BACKUP_DIR, ENCRYPTION},
     master::{ConfigOptions, MasterKeys},
     pki::Pki,
     plan::{API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT},
     record::Record,
     recovery::Trial,
-    Role,
 };
 use keelstone_master::{Election, Master, MasterConfig};
-use keelstone_offsite::{constants::TRIAL_INTERVAL, Offsite, OffsiteOptions, Remote, Scratch};
+use keelstone_offsite::{Offsite, OffsiteOptions, Remote, Scratch, constants::TRIAL_INTERVAL};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_status::{Backup, Installation};
-use keelstone_store_server::{log_dir, InitialMember, StateFolder, StoreConfig, StoreServer};
+use keelstone_store_server::{InitialMember, StateFolder, StoreConfig, StoreServer, log_dir};
 use tokio::sync::watch;
 
 use super::{
+    ROLLBACK,
     bucket::PREFIX,
     machine::{Machine, Unit},
-    steps::settings::{config_file, own_section, JsonReader},
-    ROLLBACK,
+    steps::settings::{JsonReader, config_file, own_section},
 };
 
 /// The directory of the engine, in a master's data directory.

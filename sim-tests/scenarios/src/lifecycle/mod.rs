@@ -30,10 +30,10 @@ use keelstone_world::{Host, Lan};
 pub use self::schedule::plan;
 use self::{bucket::SimBucket, machine::Machine, operator::Operator, shell::Terminal};
 use crate::{
+    Plan, Report,
     faults::Nemesis,
     member::Members,
     simulation::{self, Shared},
-    Plan, Report,
 };
 
 /// The invariants that only an operator can try, and that therefore have no checker of their own.

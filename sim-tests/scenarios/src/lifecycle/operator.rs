@@ -11,14 +11,15 @@ use std::{
 use keelstone_checkers::Violation;
 use keelstone_client::{Client, TcpOptions};
 use keelstone_env::{ClientTls, Random};
-use keelstone_lifecycle::{plan::API_PORT, Role};
+use keelstone_lifecycle::{Role, plan::API_PORT};
 use keelstone_world::SeededRandom;
 use tokio::{
-    task::{spawn_local, JoinHandle},
+    task::{JoinHandle, spawn_local},
     time::sleep,
 };
 
 use super::{
+    COMMANDS, DECRYPTION, Site, TICK,
     bucket::Outage,
     history,
     machine::Machine,
@@ -26,10 +27,9 @@ use super::{
     shell::{Command, Patience, Terminal},
     steps::Memory,
     user::{self, Era, Ledger},
-    Site, COMMANDS, DECRYPTION, TICK,
 };
 use crate::{
-    constants::{FAULTS_BEGIN_MS, FAULT_PAUSE_MS_MAX},
+    constants::{FAULT_PAUSE_MS_MAX, FAULTS_BEGIN_MS},
     faults::{Clock, Fault, Kind, Process, Step},
     simulation::{Stage, Wish},
 };

@@ -3,15 +3,15 @@
 //! The times of such a plan count only while steps run under faults: a step owns the faults that begin within its own
 //! time, and meets them from the moment at which it calls for them.
 
-use keelstone_env::{bug::LifecycleBug, Random};
+use keelstone_env::{Random, bug::LifecycleBug};
 use keelstone_world::SeededRandom;
 
 use super::{CLIENT, MASTERS, SHELL, WORKERS};
 use crate::{
+    Plan, Scenario,
     constants::FAULTS_TIME_MAX,
     faults::{self, Fault, Kind, Step},
     plan::{Knobs, Lifecycle},
-    Plan, Scenario,
 };
 
 /// Steps after the founding.

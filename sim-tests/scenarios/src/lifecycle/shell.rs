@@ -2,7 +2,7 @@
 
 use std::{
     cell::RefCell,
-    future::{poll_fn, Future},
+    future::{Future, poll_fn},
     net::IpAddr,
     path::Path,
     pin::pin,
@@ -12,17 +12,17 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{future::LocalBoxFuture, FutureExt};
+use futures::{FutureExt, future::LocalBoxFuture};
 use keelstone_engine::{Engine, MemEngine, MemOptions};
 use keelstone_env::Env;
-use keelstone_lifecycle::{record::Settings, Error, Host, Identity, Role};
+use keelstone_lifecycle::{Error, Host, Identity, Role, record::Settings};
 use tokio::time::{sleep, timeout};
 
 use super::{
+    SHELL, SPARE, TICK,
     machine::{Machine, Unit},
     master::ENGINE,
     worker::AGENT_PORT,
-    SHELL, SPARE, TICK,
 };
 use crate::simulation::Wish;
 

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use keelstone_checkers::{
-    credentials::{self, Answer, Attempt},
     Violation,
+    credentials::{self, Answer, Attempt},
 };
 use keelstone_env::{ClientTls, Env};
 use keelstone_lifecycle::{
+    Role,
     operations::{self, JoinRequest, Wanted},
     plan::{API_PORT, STORE_CLIENT_PORT},
-    Role,
 };
 
 use super::{
+    COMMANDS, SPARE,
     machine::{Image, Machine},
     operator::{Checked, Operator},
     shell::Shell,
     worker::AGENT_PORT,
-    COMMANDS, SPARE,
 };
 
 /// How long a machine that was cut off may take to learn of a revocation.

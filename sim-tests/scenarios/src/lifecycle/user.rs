@@ -3,15 +3,15 @@
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use keelstone_checkers::{
+    Outcome,
     epochs::Acknowledged,
     restored::{State, Write},
-    Outcome,
 };
 use keelstone_client::{Client, ClientResult, DeleteOptions, DynamicApi, ListOptions, Object, Patch, PatchOptions};
 use keelstone_env::Random;
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_world::SeededRandom;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{now, operator::Fleet};

@@ -3,19 +3,19 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use keelstone_agent::{
+    Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings,
     constants::{OBSERVE_EVERY_MS, PODS_MAX},
     runtime::HollowRuntime,
-    Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings,
 };
 use keelstone_client::{ClusterPin, Informer, InformerOptions};
 use keelstone_env::ServerTls;
 use keelstone_lifecycle::{
+    Role,
     kubeconfig::Credentials,
     layout::CONFIG_DIR,
     worker::{self, Member},
-    Role,
 };
-use keelstone_proxy::{policy, ProxyConfig};
+use keelstone_proxy::{ProxyConfig, policy};
 
 use super::{
     machine::{Machine, Unit},

@@ -8,10 +8,10 @@ use keelstone_store_server::{MemberAdmin, StoreError};
 use keelstone_world::{FolderCopy, SeededRandom};
 
 use super::{
+    HOSTS, POLL_INTERVAL,
     clients::Clients,
     disasters::Snapshot,
-    machines::{Flags, Machines, DATA},
-    HOSTS, POLL_INTERVAL,
+    machines::{DATA, Flags, Machines},
 };
 use crate::{constants::STORE_CLIENT_PORT, member::peer_url, simulation::Wish};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use keelstone_env::Random;
 
 use super::{
-    admin::{flags, Admin, COMMAND_TIME_MAX, MEMBERS_MIN},
     HOSTS,
+    admin::{Admin, COMMAND_TIME_MAX, MEMBERS_MIN, flags},
 };
 use crate::member::peer_url;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use keelstone_checkers::{
+    Ending,
     lineage::Answer,
     set::{Call, Operation},
-    Ending,
 };
 use keelstone_env::{Env, Random};
 use keelstone_etcd_api::pb;
@@ -13,7 +13,7 @@ use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
 use keelstone_workloads::requests::{get, prefix, put, revision, text};
 use keelstone_world::SeededRandom;
 
-use super::{machines::Machines, HOSTS, POLL_INTERVAL};
+use super::{HOSTS, POLL_INTERVAL, machines::Machines};
 use crate::{clock::moment_us, constants::STORE_CLIENT_PORT, effort::Effort, simulation::Stage};
 
 const PREFIX: &str = "set/";

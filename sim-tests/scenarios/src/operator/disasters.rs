@@ -15,14 +15,15 @@ use keelstone_checkers::lineage::Inherits;
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{Env, Random};
 use keelstone_mvcc::{Applied, Mvcc, MvccError};
-use keelstone_store_server::{plan_recovery, recover, restore_member, Recovery, StoreError};
+use keelstone_store_server::{Recovery, StoreError, plan_recovery, recover, restore_member};
 use keelstone_world::PowerCut;
 
 use super::{
-    admin::{flags, Admin, COMMAND_TIME_MAX},
+    POLL_INTERVAL,
+    admin::{Admin, COMMAND_TIME_MAX, flags},
     machines::{DATA, RECORD},
     mistakes::{Faults, HARM_TIME},
-    now, POLL_INTERVAL,
+    now,
 };
 use crate::{constants::STORE_CLIENT_PORT, member};
 

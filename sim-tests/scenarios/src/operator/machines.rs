@@ -4,8 +4,8 @@ use std::{cell::RefCell, collections::BTreeMap, path::Path, rc::Rc, sync::Arc, t
 
 use futures::{channel::oneshot, future::LocalBoxFuture};
 use keelstone_checkers::{
-    lineage::{Cluster, History, Inherits},
     Violation,
+    lineage::{Cluster, History, Inherits},
 };
 use keelstone_env::{Disk, Env};
 use keelstone_store_server::{StoreConfig, StoreServer};

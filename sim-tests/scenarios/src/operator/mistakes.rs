@@ -9,9 +9,9 @@ use keelstone_store_server::StoreServer;
 use keelstone_world::FolderCopy;
 
 use super::{
-    admin::{flags, Admin},
-    machines::{Flags, DATA, RECORD},
     OUTSIDER, POLL_INTERVAL,
+    admin::{Admin, flags},
+    machines::{DATA, Flags, RECORD},
 };
 
 /// Long enough for an election, or for a lone founder's wait, and for some calls of clients.

@@ -18,16 +18,16 @@ mod mistakes;
 
 use std::{sync::Arc, time::Duration};
 
-use keelstone_checkers::{lineage, Violation};
+use keelstone_checkers::{Violation, lineage};
 use keelstone_world::SeededRandom;
 
 use crate::{
+    Report,
     constants::*,
     effort::Effort,
     faults::{self, Act, Fault, Kind, Nemesis},
     plan::Plan,
     simulation::{self, Shared, Stage},
-    Report,
 };
 use admin::Admin;
 use clients::Clients;

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use keelstone_env::{
-    bug::{LifecycleBug, TimingBug},
     Random,
+    bug::{LifecycleBug, TimingBug},
 };
 use keelstone_raft::Limits;
 use keelstone_world::SeededRandom;
@@ -201,11 +201,7 @@ impl Knobs {
 
     /// The step of simulated time.
     pub fn tick(&self) -> Duration {
-        if self.hardware.is_slow() {
-            TICK_SLOW
-        } else {
-            TICK
-        }
+        if self.hardware.is_slow() { TICK_SLOW } else { TICK }
     }
 
     pub fn limits(&self) -> Limits {

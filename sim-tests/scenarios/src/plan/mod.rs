@@ -26,9 +26,10 @@ pub use knobs::{Knobs, Lifecycle};
 use keelstone_world::SeededRandom;
 
 use crate::{
+    Options, Plant, Scenario, Subject,
     constants::*,
     faults::{self, Clock, Fault, Kind, Process},
-    operator, stack, store, Options, Plant, Scenario, Subject,
+    operator, stack, store,
 };
 
 /// How often clients compact what members want to keep.

@@ -3,7 +3,7 @@
 use keelstone_env::bug::Bug;
 
 use super::knobs::{Knobs, LARGE_POD_MEMORY_MIB, LIGHT_POD_CPU_MILLIS, RETENTION_MS, SMALL_QUOTA_KIB};
-use crate::{faults::Fault, Plant};
+use crate::{Plant, faults::Fault};
 
 /// Whether the plan leaves out all that the defect does not need, because a whole seed of the stack is expensive.
 pub fn is_cut(plant: Plant) -> bool {

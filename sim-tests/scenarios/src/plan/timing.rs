@@ -5,11 +5,12 @@ use keelstone_world::SeededRandom;
 
 use super::Plan;
 use crate::{
+    Scenario,
     constants::*,
     faults::{Clock, Kind},
     hardware::Hardware,
     member::TIMINGS_MS,
-    stack, Scenario,
+    stack,
 };
 
 /// Seeds with these remainders are slow, so that even a short batch has its share in each scenario.
@@ -94,7 +95,7 @@ fn slow_down(plan: &mut Plan, random: &SeededRandom) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{plan::Knobs, Options};
+    use crate::{Options, plan::Knobs};
 
     #[test]
     fn sixty_mixed_seeds_have_each_kind_of_slow_hardware_in_both_scenarios() {

@@ -9,7 +9,7 @@ use keelstone_env::Cost;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{workloads::web, Scenario};
+use super::{Scenario, workloads::web};
 
 pub const NAME: &str = "cost";
 const PODS: u32 = 100;

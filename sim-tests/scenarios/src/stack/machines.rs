@@ -12,14 +12,14 @@ use keelstone_agent::runtime::{
     SandboxState,
 };
 use keelstone_checkers::{
+    Violation,
     identity::{self, Ran},
     untouched::{Crash, Sample},
-    Violation,
 };
 use keelstone_env::Env;
 use keelstone_world::EPOCH_UNIX_S;
 
-use super::{workloads::odd, Worker};
+use super::{Worker, workloads::odd};
 use crate::{
     clock::moment_us,
     simulation::{Shared, Stage},

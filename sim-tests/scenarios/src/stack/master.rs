@@ -3,15 +3,15 @@ use std::{net::IpAddr, time::Duration};
 use keelstone_access::admission::AdmissionConfig;
 use keelstone_apiserver::ApiServerConfig;
 use keelstone_controllers::{
-    load_balancer::LoadBalancerConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig,
-    AccountKey, AuthorityFiles, ControllersConfig,
+    AccountKey, AuthorityFiles, ControllersConfig, load_balancer::LoadBalancerConfig, node_ipam::PodRange,
+    node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig,
 };
 use keelstone_env::{ClientTls, ServerTls};
 use keelstone_master::{Election, Master, MasterConfig};
 use keelstone_scheduler::SchedulerConfig;
-use keelstone_world::{simulated_certificate, Host};
+use keelstone_world::{Host, simulated_certificate};
 
-use super::{workloads::addresses::BALANCER_RANGE, API_PORT, NODE_GRACE, POD_TOLERATION_S};
+use super::{API_PORT, NODE_GRACE, POD_TOLERATION_S, workloads::addresses::BALANCER_RANGE};
 use crate::{
     member::{self, Members},
     plan::Knobs,
@@ -97,11 +97,7 @@ fn config(setup: &MasterSetup) -> MasterConfig {
 }
 
 pub fn election(knobs: &Knobs) -> Election {
-    if knobs.usual_periods > 0 {
-        Election::default()
-    } else {
-        ELECTION
-    }
+    if knobs.usual_periods > 0 { Election::default() } else { ELECTION }
 }
 
 pub fn controllers(knobs: &Knobs) -> ControllersConfig {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use keelstone_checkers::Violation;
 use keelstone_client::{DeleteOptions, DynamicObject};
 use serde_json::json;
-use tokio::time::{sleep, sleep_until, timeout, Instant};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{
-    workloads::{rivals, web},
     Scenario,
+    workloads::{rivals, web},
 };
 
 const INVARIANT: &str = "fail-over in time";

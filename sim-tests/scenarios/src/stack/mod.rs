@@ -26,8 +26,8 @@ use std::{
 };
 
 use keelstone_checkers::{
-    durability, eviction, fence, leadership, linearizability, objects, overcommit, ran, reads, replicas, routes, watch,
-    History, Violation,
+    History, Violation, durability, eviction, fence, leadership, linearizability, objects, overcommit, ran, reads,
+    replicas, routes, watch,
 };
 use keelstone_client::{Client, TcpOptions};
 use keelstone_env::{Env, Random};
@@ -35,6 +35,7 @@ use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 use keelstone_world::{Host, SeededRandom};
 
 use crate::{
+    Plant, Report,
     constants::*,
     effort::Effort,
     faults::{self, Nemesis},
@@ -43,12 +44,11 @@ use crate::{
     member::Members,
     plan::Plan,
     simulation::{self, Shared, Stage},
-    Plant, Report,
 };
 use node_services::NodeServices;
 use worker::Worker;
+pub use workloads::{ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS, SLOW as SLOW_WORKLOADS, configs::judge};
 use workloads::{configs, odd, sets};
-pub use workloads::{configs::judge, ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS, SLOW as SLOW_WORKLOADS};
 
 const CLIENT: &str = "client";
 const MASTERS: usize = 3;

@@ -8,11 +8,11 @@ use keelstone_checkers::Violation;
 use keelstone_client::{ClientResult, DynamicObject, ListOptions, Object};
 use keelstone_controllers::node_lifecycle::zones::Rates;
 use keelstone_machinery::gvk::GroupVersionResource;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    node_traffic::Traffic, settle::condition, workloads::web, Scenario, NODE_GRACE, POD_STAYS_MIN, POD_TOLERATION_S,
+    NODE_GRACE, POD_STAYS_MIN, POD_TOLERATION_S, Scenario, node_traffic::Traffic, settle::condition, workloads::web,
 };
 
 pub const HOST: &str = "w2";

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     constants::TICK,
-    node_network::{dns_config, resolve, Kernel},
+    node_network::{Kernel, dns_config, resolve},
     simulation::{Shared, Stage},
 };
 

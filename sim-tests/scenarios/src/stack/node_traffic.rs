@@ -3,19 +3,19 @@
 
 use std::time::Duration;
 
-use keelstone_checkers::{objects::text, routes, Violation};
+use keelstone_checkers::{Violation, objects::text, routes};
 use keelstone_client::{ClientResult, DeleteOptions, DynamicObject, Object};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
+    Scenario,
     node_loss::until,
     settle::condition,
     workloads::{
         sets,
-        tenant::{object, Tenant},
+        tenant::{Tenant, object},
     },
-    Scenario,
 };
 
 pub const NAMESPACE: &str = "node-loss";

@@ -9,14 +9,14 @@ use std::{
 
 use keelstone_agent::constants::{OBSERVE_EVERY_MS, REFRESH_WAIT_S_MAX, RESUME_WAIT_S};
 use keelstone_checkers::{
-    objects::{self, text, Change},
+    Violation,
+    objects::{self, Change, text},
     rest,
     untouched::{self, Away, Sample},
-    Violation,
 };
 use keelstone_env::Random;
 
-use super::{fault_hosts, machines, settle, Scenario};
+use super::{Scenario, fault_hosts, machines, settle};
 use crate::clock::moment_us;
 
 /// Events and retries that were due have come after this.

@@ -9,7 +9,7 @@ use keelstone_backup::{
     constants::EPOCH_REVISIONS,
     etcd::{self, Epoch, EtcdFile, ImportPlace},
 };
-use keelstone_checkers::{rewind::Newest, Violation};
+use keelstone_checkers::{Violation, rewind::Newest};
 use keelstone_client::{DynamicApi, ListOptions};
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::Env;
@@ -18,10 +18,10 @@ use keelstone_store_server::restore_member;
 use tokio::time::Instant;
 
 use super::{
+    Scenario,
     master::client_tls,
     settle,
     workloads::{configs::config_map, web::api},
-    Scenario,
 };
 use crate::{constants::*, member};
 

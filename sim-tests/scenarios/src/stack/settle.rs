@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
 
-use keelstone_checkers::{objects::is_so, Violation};
+use keelstone_checkers::{Violation, objects::is_so};
 use keelstone_client::{ClientResult, DynamicObject, ListOptions, Object};
 use keelstone_controllers::node_reachability::plan::UNREACHABLE;
 use keelstone_machinery::gvk::GroupVersionResource;
@@ -12,9 +12,8 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    machines, master_loss, node_loss, rest, restore, slow,
+    Scenario, machines, master_loss, node_loss, rest, restore, slow,
     workloads::{self, configs, garbage, namespaces, odd, web},
-    Scenario,
 };
 use crate::{
     constants::*,

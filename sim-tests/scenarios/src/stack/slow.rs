@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use keelstone_checkers::{objects, undisturbed, Violation};
+use keelstone_checkers::{Violation, objects, undisturbed};
 use keelstone_client::ClientResult;
 use keelstone_controllers::node_lifecycle::NodeLifecycleConfig;
 use tokio::time::sleep;
 
-use super::{fault_hosts, node_loss, settle, workloads::web, Scenario};
+use super::{Scenario, fault_hosts, node_loss, settle, workloads::web};
 use crate::{
     constants::LIVENESS_TIME_MAX,
     faults::{Fault, Kind, Process},

@@ -1,6 +1,6 @@
 //! The truth about the users' ConfigMaps: the store's log.
 
-use keelstone_checkers::{objects, Event};
+use keelstone_checkers::{Event, objects};
 
 use super::workloads::configs::NAME_PREFIX;
 

@@ -1,18 +1,18 @@
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use keelstone_agent::{
+    Agent, AgentClock, AgentConfig, Capacity, Settings,
     constants::OBSERVE_EVERY_MS,
     runtime::{HollowMachine, HollowRuntime},
-    Agent, AgentClock, AgentConfig, Capacity, Settings,
 };
 use keelstone_client::{Client, TcpOptions};
 use keelstone_world::Host;
 
 use super::{
+    AGENT_PORT,
     machines::{Noting, Started},
     master::{api_addresses, client_tls, server_tls},
     node_services::NodeServices,
-    AGENT_PORT,
 };
 use crate::simulation::Shared;
 

@@ -5,14 +5,14 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use keelstone_checkers::{
-    lease::{self, Session, Step},
     Violation,
+    lease::{self, Session, Step},
 };
 use keelstone_etcd_api::pb;
 use keelstone_store_client::EtcdKv;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
-use super::{settle::rest, workloads::keep_alive, Scenario};
+use super::{Scenario, settle::rest, workloads::keep_alive};
 use crate::{
     clock::moment_us,
     constants::LIVENESS_TIME_MAX,

@@ -21,6 +21,7 @@ use keelstone_store_client::{EtcdKv, GrpcKv};
 use keelstone_workloads::requests::{delete, put};
 
 use crate::{
+    Report,
     effort::Effort,
     faults::{self, Nemesis},
     hardware::Hardware,
@@ -28,10 +29,9 @@ use crate::{
     member::Members,
     plan::{Knobs, Plan},
     simulation::{self, Shared, Stage, Wish},
-    Report,
 };
 pub use one_link::INVARIANT as ONE_LINK;
-use workloads::{Clients, Looks, FIRST_KEY};
+use workloads::{Clients, FIRST_KEY, Looks};
 
 const CLIENT: &str = "client";
 const MEMBERS_MAX: u64 = 7;

@@ -9,7 +9,7 @@ use keelstone_store_client::EtcdKv;
 use keelstone_workloads::requests::{put, revision};
 use tokio::time::Instant;
 
-use super::{cut_off_leader, one_link, quorum, slow, space, workloads, Scenario};
+use super::{Scenario, cut_off_leader, one_link, quorum, slow, space, workloads};
 use crate::{constants::*, faults::Others, simulation::Stage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

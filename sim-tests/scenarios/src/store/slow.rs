@@ -8,13 +8,13 @@ use keelstone_checkers::Violation;
 use keelstone_env::Random;
 use keelstone_store_client::{EtcdKv, GrpcKv};
 use keelstone_workloads::requests::{delete, get, put};
-use tokio::time::{sleep, sleep_until, timeout, Instant};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{cut_off_leader, one_link, quorum, settle::rest, Scenario};
+use super::{Scenario, cut_off_leader, one_link, quorum, settle::rest};
 use crate::{
     constants::LIVENESS_TIME_MAX,
     faults::{Fault, Kind, Others, Process},
-    hardware::{Hardware, CATCH_UP, PROGRESS, RECOVERY, RECOVERY_TIME, STEADY},
+    hardware::{CATCH_UP, Hardware, PROGRESS, RECOVERY, RECOVERY_TIME, STEADY},
     member,
     simulation::Wish,
 };

@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use keelstone_checkers::Violation;
 use keelstone_etcd_api::{
-    pb::{maintenance_client::MaintenanceClient, DefragmentRequest},
     ApiError,
+    pb::{DefragmentRequest, maintenance_client::MaintenanceClient},
 };
 use keelstone_store_client::{EtcdKv, KvError};
 use keelstone_workloads::requests::{delete, put};
-use tokio::time::{sleep, timeout, Instant};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{quorum, Scenario};
+use super::{Scenario, quorum};
 use crate::{constants::LIVENESS_TIME_MAX, faults::Others};
 
 const KEY: &str = "space";

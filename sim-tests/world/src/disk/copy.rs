@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{moved, Change, Inode, SimDisk};
+use super::{Change, Inode, SimDisk, moved};
 
 /// All that a folder held at one moment.
 #[derive(Clone, Debug)]

@@ -15,7 +15,7 @@ use std::io::{self, ErrorKind};
 
 use keelstone_env::Random;
 
-use super::{apply, Change, Inode, SimDisk, State};
+use super::{Change, Inode, SimDisk, State, apply};
 
 /// The faults that a disk has while they are set.
 #[derive(Clone, Debug, Default)]

@@ -152,11 +152,7 @@ impl Inode {
     /// How many of the first durable bytes may be damaged. Damage to the end of a file that grows looks like a write
     /// that a crash cut short: nobody can tell them apart, so the end is spared until something is synced behind it.
     fn damageable(&self) -> usize {
-        if self.settled == 0 {
-            self.written
-        } else {
-            self.settled
-        }
+        if self.settled == 0 { self.written } else { self.settled }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use super::golang::{marked, marker_values, Body, Field, Package, TypeDecl};
+use super::golang::{Body, Field, Package, TypeDecl, marked, marker_values};
 
 type Packages = BTreeMap<String, Package>;
 

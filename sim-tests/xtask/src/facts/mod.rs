@@ -13,8 +13,7 @@ mod source;
 use std::path::Path;
 use std::process::ExitCode;
 
-const USAGE: &str =
-    "usage: keelstone-xtask facts <directories of k8s.io/api, apimachinery, apiextensions-apiserver, kube-aggregator> \
+const USAGE: &str = "usage: keelstone-xtask facts <directories of k8s.io/api, apimachinery, apiextensions-apiserver, kube-aggregator> \
                      <output file>";
 
 /// Runs the chore with the arguments after its name.

@@ -1,14 +1,14 @@
 //! Lists the subcommands and flags of all programs, from the types that derive clap's traits.
 
 use syn::{
-    punctuated::Punctuated, Attribute, Expr, ExprLit, Fields, GenericArgument, Item, Lit, Meta, PathArguments, Token,
-    Type,
+    Attribute, Expr, ExprLit, Fields, GenericArgument, Item, Lit, Meta, PathArguments, Token, Type,
+    punctuated::Punctuated,
 };
 
 use super::{
+    Result,
     inventory::Inventory,
     workspace::{ModuleId, Workspace},
-    Result,
 };
 
 pub fn list(workspace: &Workspace, inventory: &mut Inventory) -> Result<()> {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use syn::{Attribute, Field, Fields, ImplItem, Item, TraitItem, Type, Visibility};
 
 use super::{
-    inventory::{Inventory, EXHAUSTIVE},
+    inventory::{EXHAUSTIVE, Inventory},
     signature,
-    workspace::{is_compiled, is_public, Definition, ModuleId, Target, Workspace, GLOB},
+    workspace::{Definition, GLOB, ModuleId, Target, Workspace, is_compiled, is_public},
 };
 
 /// Where the fields, variants and methods of a type with several paths are listed.

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
-use super::{inventory::Inventory, workspace::Workspace, Result};
+use super::{Result, inventory::Inventory, workspace::Workspace};
 
 /// The packages that serve metrics.
 const METRIC_SOURCES: [&str; 10] =

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::ToTokens;
-use syn::{parse_quote, Fields, FnArg, ReceiverKind, Signature, Type};
+use syn::{Fields, FnArg, ReceiverKind, Signature, Type, parse_quote};
 
 /// Such as `async(&self,&str)->Option<Pod>`.
 pub fn of_function(function: &Signature) -> String {

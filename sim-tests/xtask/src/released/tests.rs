@@ -3,8 +3,7 @@ use super::*;
 #[test]
 fn what_was_released_is_still_there() {
     let faults = check(&repository()).unwrap();
-    let advice =
-        "Restore these. A renamed or moved item leaves a #[deprecated] alias. A new field or variant goes into \
+    let advice = "Restore these. A renamed or moved item leaves a #[deprecated] alias. A new field or variant goes into \
                   a new #[non_exhaustive] type, and a new trait method needs a default.";
     assert!(faults.is_empty(), "{advice}\n{}", faults.join("\n"));
 }

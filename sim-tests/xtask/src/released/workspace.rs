@@ -9,8 +9,8 @@ use std::{
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use syn::{Attribute, Item, Meta, Type, UseTree, Visibility};
 
-use super::{macros::Macro, Result};
-use crate::tidy::{crate_folders, FLOORS};
+use super::{Result, macros::Macro};
+use crate::tidy::{FLOORS, crate_folders};
 
 /// Macros that may be expanded within each other; a deeper call is an error.
 pub const MACRO_DEPTH_MAX: usize = 16;

@@ -3,7 +3,7 @@ use std::{
     sync::Arc,
 };
 
-use keelstone_env::{bug::LifecycleBug, Disk, Env};
+use keelstone_env::{Disk, Env, bug::LifecycleBug};
 
 use super::{
     lineage::{ASIDE, PREDECESSORS, RESTORES},

@@ -2,22 +2,22 @@ use std::{
     future::Future,
     io,
     sync::{
-        atomic::{AtomicUsize, Ordering},
         Arc,
+        atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{stream::BoxStream, StreamExt};
-use keelstone_env::{channel, ChannelOptions, ClientTls, Env};
+use futures::{StreamExt, stream::BoxStream};
+use keelstone_env::{ChannelOptions, ClientTls, Env, channel};
 use keelstone_etcd_api::pb::{
     self, lease_client::LeaseClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
     watch_request::RequestUnion,
 };
 use keelstone_mvcc::{AuthContent, AuthStatus};
-use tonic::{transport::Channel, Request, Status, Streaming};
+use tonic::{Request, Status, Streaming, transport::Channel};
 
 use super::{Source, SourceError, WatchPart};
 use crate::constants::{CALL_TIME_MAX, MARK_INTERVAL};

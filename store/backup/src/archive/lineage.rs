@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::{folder::Folder, progress::read_progress, segment::SegmentReader};
-use crate::{constants::LINEAGE_CLUSTERS_MAX, BackupError};
+use crate::{BackupError, constants::LINEAGE_CLUSTERS_MAX};
 
 /// Written by the backup: the clusters that its own has replaced.
 pub(super) const PREDECESSORS: &str = "lineage.json";
@@ -110,7 +110,7 @@ mod tests {
     use keelstone_env::Env;
 
     use super::*;
-    use crate::archive::{progress::write_progress, Progress};
+    use crate::archive::{Progress, progress::write_progress};
 
     #[test]
     fn a_directory_knows_the_backups_that_a_master_has_set_aside() {

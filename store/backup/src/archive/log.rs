@@ -7,10 +7,10 @@ use keelstone_etcd_api::mvccpb::{self, event::EventType};
 use keelstone_mvcc::{AuthContent, AuthStatus};
 
 use super::{
+    SourceError,
     folder::Folder,
     frame::{Change, Frame, LeaseMark},
-    segment::{SegmentHeader, SegmentReader, SegmentWriter, HEADER_BYTES},
-    SourceError,
+    segment::{HEADER_BYTES, SegmentHeader, SegmentReader, SegmentWriter},
 };
 use crate::BackupError;
 

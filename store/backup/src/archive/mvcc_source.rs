@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{stream::BoxStream, StreamExt};
+use futures::{StreamExt, stream::BoxStream};
 use keelstone_env::Env;
 use keelstone_mvcc::{AuthContent, AuthStatus, Mvcc, WatchBatch, WatchSpec};
 

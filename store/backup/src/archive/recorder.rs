@@ -6,29 +6,30 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{future::BoxFuture, stream::BoxStream, StreamExt};
+use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use keelstone_env::{DiskFile, Env, OpenMode};
 use tokio::{
-    sync::{watch, Mutex, Notify},
+    sync::{Mutex, Notify, watch},
     time::MissedTickBehavior,
 };
 
 use super::{
+    Source, SourceError, WatchPart,
     folder::Folder,
     frame::Frame,
     lineage::{Lineage, PREDECESSORS},
-    log::{append, refused, resume, Broken, Log},
-    progress::{read_progress, write_progress, Progress},
+    log::{Broken, Log, append, refused, resume},
+    progress::{Progress, read_progress, write_progress},
     segment::SegmentHeader,
-    Source, SourceError, WatchPart,
 };
 use crate::{
+    BackupError,
     constants::{
-        FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, PROGRESS_INTERVAL, RETRY_PAUSE,
+        FLUSH_INTERVAL, FRAME_BYTES, FULL_INTERVAL, FULLS_KEPT, LEASE_INTERVAL, PROGRESS_INTERVAL, RETRY_PAUSE,
         SEGMENT_BYTES,
     },
     etcd::EtcdFile,
-    throttle, write_in_steps, BackupError,
+    throttle, write_in_steps,
 };
 
 /// The settings of a backup.

@@ -5,9 +5,9 @@ use keelstone_mvcc::{AuthContent, Import, ImportHead, LeaseInfo, Mvcc, Row};
 
 use super::{folder::Folder, frame::Frame, plan::Plan, segment::SegmentReader};
 use crate::{
+    BackupError,
     constants::LEASE_TTL_S_UNKNOWN,
     etcd::{EtcdFile, ImportPlace},
-    BackupError,
 };
 
 /// Fills `mvcc` with the state of a planned moment; returns its revision then. Blocks.

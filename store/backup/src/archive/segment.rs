@@ -29,8 +29,9 @@ use prost::Message;
 
 use super::frame::Frame;
 use crate::{
+    BackupError,
     constants::{COPY_BYTES, FRAME_BYTES_MAX},
-    offset_of, BackupError,
+    offset_of,
 };
 
 const MAGIC: &[u8; 7] = b"KSBLOG\0";

@@ -3,8 +3,8 @@ use super::{
     segment::SegmentReader,
 };
 use crate::{
-    etcd::{status, EtcdFile},
     BackupError,
+    etcd::{EtcdFile, status},
 };
 
 /// The contents of a backup's folder, and the faults found in it.

@@ -5,9 +5,9 @@ use keelstone_env::DiskFile;
 
 use super::{
     cursor::{Cursor, Item, Value},
-    page::{Meta, PageHeader, BRANCH, BUCKET_HEADER_BYTES, HEADER_BYTES, LEAF},
+    page::{BRANCH, BUCKET_HEADER_BYTES, HEADER_BYTES, LEAF, Meta, PageHeader},
 };
-use crate::{constants::BOLT_PAGE_READ_BYTES_MAX, offset_of, BackupError};
+use crate::{BackupError, constants::BOLT_PAGE_READ_BYTES_MAX, offset_of};
 
 /// An open bbolt file. Reads a page at a time; whatever the bytes are, it neither panics nor reads more than
 /// [`BOLT_PAGE_READ_BYTES_MAX`] at once.

@@ -1,11 +1,11 @@
 use super::{
     bolt::{Bolt, Bucket, Start},
-    cursor::{child, Value},
+    cursor::{Value, child},
     page::{FREELIST, NO_FREELIST},
 };
 use crate::{
-    constants::{BOLT_DEPTH_MAX, BOLT_NESTING_MAX},
     BackupError,
+    constants::{BOLT_DEPTH_MAX, BOLT_NESTING_MAX},
 };
 
 /// The totals that [`check`] counted.

@@ -4,7 +4,7 @@ use super::{
     bolt::{Bucket, Page, Start},
     page::{BRANCH_ELEMENT_BYTES, BUCKET_FLAG, HEADER_BYTES, LEAF_ELEMENT_BYTES},
 };
-use crate::{constants::BOLT_DEPTH_MAX, offset_of, BackupError};
+use crate::{BackupError, constants::BOLT_DEPTH_MAX, offset_of};
 
 /// An entry of a bucket.
 #[derive(Clone)]

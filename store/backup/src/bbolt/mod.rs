@@ -55,6 +55,6 @@ mod tree;
 mod writer;
 
 pub use bolt::{Bolt, Bucket};
-pub use check::{check, Checked};
+pub use check::{Checked, check};
 pub use cursor::{Cursor, Item, Value};
 pub use writer::{BoltWriter, Layout, PageSink};

@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{
-    page::{self, PageHeader, BRANCH, HEADER_BYTES, LEAF},
+    page::{self, BRANCH, HEADER_BYTES, LEAF, PageHeader},
     writer::{PageSink, Pages},
 };
 use crate::BackupError;

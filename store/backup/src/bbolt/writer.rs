@@ -1,12 +1,12 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{
-    page::{self, Meta, PageHeader, FREELIST},
+    page::{self, FREELIST, Meta, PageHeader},
     tree::{Root, Tree},
 };
 use crate::{
-    constants::{BOLT_KEY_BYTES_MAX, BOLT_NESTING_MAX, BOLT_PAGE_BYTES, BOLT_VALUE_BYTES_MAX},
     BackupError,
+    constants::{BOLT_KEY_BYTES_MAX, BOLT_NESTING_MAX, BOLT_PAGE_BYTES, BOLT_VALUE_BYTES_MAX},
 };
 
 /// Where finished pages go, in the order of their ids, beginning with page 3.

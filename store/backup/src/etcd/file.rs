@@ -9,9 +9,9 @@ use sha2::{Digest, Sha256};
 
 use super::schema;
 use crate::{
+    BackupError,
     bbolt::{Bolt, Bucket, Cursor, Value},
     constants::COPY_BYTES,
-    BackupError,
 };
 
 /// A snapshot file (or a bare database) of etcd 3.4 or later, or of this store.

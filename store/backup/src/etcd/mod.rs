@@ -22,7 +22,7 @@ mod snapshot;
 mod status;
 
 pub use file::{EtcdFile, EtcdHead, EtcdRows};
-pub use import::{import, Epoch, ImportPlace};
+pub use import::{Epoch, ImportPlace, import};
 pub use save::save;
 pub use snapshot::{About, EtcdSnapshot};
-pub use status::{status, SnapshotStatus};
+pub use status::{SnapshotStatus, status};

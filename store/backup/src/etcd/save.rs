@@ -3,8 +3,8 @@ use std::{path::Path, sync::Arc};
 use futures::StreamExt;
 use keelstone_env::{Env, OpenMode};
 
-use super::{status, EtcdFile, SnapshotStatus};
-use crate::{archive::Source, write_in_steps, BackupError};
+use super::{EtcdFile, SnapshotStatus, status};
+use crate::{BackupError, archive::Source, write_in_steps};
 
 /// Saves a snapshot of a running store in `path`, which must not exist: received beside it, checked, then
 /// named.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keelstone_etcd_api::mvccpb;
-use keelstone_mvcc::{etcd_revision, Row, ETCD_DELETION_MARK, ETCD_REVISION_BYTES};
+use keelstone_mvcc::{ETCD_DELETION_MARK, ETCD_REVISION_BYTES, Row, etcd_revision};
 use prost::Message;
 
 use crate::BackupError;

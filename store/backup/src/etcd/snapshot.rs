@@ -1,13 +1,13 @@
 use bytes::{Bytes, BytesMut};
 use keelstone_etcd_api::pb;
-use keelstone_mvcc::{etcd_revision, Export};
+use keelstone_mvcc::{Export, etcd_revision};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
 use super::schema;
 use crate::{
-    bbolt::{BoltWriter, Layout, PageSink},
     BackupError,
+    bbolt::{BoltWriter, Layout, PageSink},
 };
 
 /// The metadata that a snapshot holds beside the pinned view.

@@ -2,10 +2,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{schema, EtcdFile};
+use super::{EtcdFile, schema};
 use crate::{
-    bbolt::{check, Value},
     BackupError,
+    bbolt::{Value, check},
 };
 
 /// The figures that `snapshot status` prints for a file; the same numbers as etcd's own tool.

@@ -3,23 +3,23 @@
 use std::{
     path::Path,
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use crate::common::{content, delete, empty, enable, grant, grant_role, put, role, start_in, user, Content, Store};
+use crate::common::{Content, Store, content, delete, empty, enable, grant, grant_role, put, role, start_in, user};
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{stream::BoxStream, StreamExt};
+use futures::{StreamExt, stream::BoxStream};
 use keelstone_backup::{
+    BackupError,
     archive::{
-        plan, read_progress, restore, verify, Folder, MvccSource, Recorder, RecorderOptions, Source, SourceError,
-        Target, WatchPart,
+        Folder, MvccSource, Recorder, RecorderOptions, Source, SourceError, Target, WatchPart, plan, read_progress,
+        restore, verify,
     },
     etcd::{About, Epoch},
-    BackupError,
 };
 use keelstone_env::Env;
 use keelstone_mvcc::{AuthContent, AuthStatus, Op};

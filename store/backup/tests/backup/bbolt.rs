@@ -1,10 +1,10 @@
 //! The bbolt writer and reader against each other, against damage, and against real bbolt.
 
-use crate::common::{open, BytesFile};
+use crate::common::{BytesFile, open};
 use bytes::Bytes;
 use keelstone_backup::{
-    bbolt::{check, Bolt, BoltWriter, Bucket, PageSink, Value},
     BackupError,
+    bbolt::{Bolt, BoltWriter, Bucket, PageSink, Value, check},
 };
 use proptest::{collection::btree_map, prelude::*};
 use std::{collections::BTreeMap, sync::Arc};

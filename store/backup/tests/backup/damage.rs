@@ -3,15 +3,15 @@
 use std::path::Path;
 
 use keelstone_backup::{
-    archive::{verify, Folder, Recorder, RecorderOptions, Survey, Target},
     BackupError,
+    archive::{Folder, Recorder, RecorderOptions, Survey, Target, verify},
 };
 use keelstone_env::{Env, OpenMode};
 use tempfile::TempDir;
 
 use crate::{
     archive::{catch_up, options, restored, source, until},
-    common::{content, put, Store},
+    common::{Store, content, put},
 };
 
 /// Copies a directory as a crash would leave it: the newest file cut at `keep` bytes.

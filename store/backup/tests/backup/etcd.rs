@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::common::{
-    compact, content, delete, empty, enable, grant, grant_role, put, role, start_in, user, BytesFile, Store,
+    BytesFile, Store, compact, content, delete, empty, enable, grant, grant_role, put, role, start_in, user,
 };
-use keelstone_backup::etcd::{import, status, About, Epoch, EtcdFile, EtcdSnapshot};
+use keelstone_backup::etcd::{About, Epoch, EtcdFile, EtcdSnapshot, import, status};
 use keelstone_etcd_api::{mvccpb, pb};
 use keelstone_mvcc::{AuthChange, AuthEnable, Mvcc, Op, Row};
 use proptest::prelude::*;

@@ -9,9 +9,9 @@ use std::{
 
 use bytes::Bytes;
 use keelstone_backup::{
+    BackupError,
     archive::{Folder, History, Recorder, RecorderOptions},
     constants::{HISTORY_BLOCK_BYTES, HISTORY_INDEXES_MAX, HISTORY_PAGE_BYTES_MAX},
-    BackupError,
 };
 use keelstone_env::{Env, OpenMode};
 use keelstone_etcd_api::pb;
@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use crate::{
     archive::{catch_up, options, source},
-    common::{compact, content, delete, put, Store},
+    common::{Store, compact, content, delete, put},
 };
 
 /// Of the cluster that `source` names.

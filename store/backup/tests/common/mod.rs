@@ -6,9 +6,9 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use keelstone_backup::{
+    BackupError,
     bbolt::Bolt,
     etcd::{Epoch, ImportPlace},
-    BackupError,
 };
 use keelstone_engine::MemEngine;
 use keelstone_env::DiskFile;

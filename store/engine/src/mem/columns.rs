@@ -3,7 +3,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use crate::{Batch, Column, Direction, EngineError, Page, RangeRequest, Snapshot, Write, PAGE_BYTES_MAX};
+use crate::{Batch, Column, Direction, EngineError, PAGE_BYTES_MAX, Page, RangeRequest, Snapshot, Write};
 
 /// All columns at one batch boundary. Cloning is O(1): maps are shared until one side changes.
 #[derive(Clone, Default)]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use keelstone_env::Env;
 
 use super::{columns::Columns, file::EngineFile, frame};
-use crate::{constants::MEM_PENDING_BYTES_MAX, Batch, Column, Engine, EngineError, Page, RangeRequest, Snapshot};
+use crate::{Batch, Column, Engine, EngineError, Page, RangeRequest, Snapshot, constants::MEM_PENDING_BYTES_MAX};
 
 /// How a [`MemEngine`] behaves.
 #[derive(Clone, Copy, Debug, Default)]

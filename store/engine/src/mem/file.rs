@@ -5,8 +5,8 @@ use keelstone_env::{Disk, DiskFile, OpenMode};
 
 use super::{columns::Columns, frame};
 use crate::{
-    constants::{MEM_FILE_BYTES_MIN, MEM_FILE_GARBAGE_FACTOR},
     Column, EngineError,
+    constants::{MEM_FILE_BYTES_MIN, MEM_FILE_GARBAGE_FACTOR},
 };
 
 /// First bytes of the file: name and version of the format.

@@ -19,10 +19,10 @@ pub use disk::OsDisk;
 pub use eventually::{eventually, eventually_blocking};
 use futures::future::BoxFuture;
 pub use net::OsNet;
-pub use process::{process_stats, ProcessStats};
+pub use process::{ProcessStats, process_stats};
 pub use tls::RustlsTls;
 
-use crate::{env::WallClock, Offload, Random};
+use crate::{Offload, Random, env::WallClock};
 
 pub struct OsWallClock;
 

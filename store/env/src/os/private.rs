@@ -2,7 +2,7 @@
 
 use std::{fs, io, os::unix::fs::PermissionsExt, path::Path};
 
-use nix::sys::stat::{umask, Mode};
+use nix::sys::stat::{Mode, umask};
 
 use crate::Env;
 

@@ -1,6 +1,6 @@
 use std::fs;
 
-use nix::unistd::{sysconf, SysconfVar};
+use nix::unistd::{SysconfVar, sysconf};
 
 /// The kernel's statistics of this process.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

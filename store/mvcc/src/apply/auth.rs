@@ -1,11 +1,11 @@
 //! Changes of users and roles, with etcd's answers.
 
-use keelstone_etcd_api::{authpb::Permission, pb, ApiError};
+use keelstone_etcd_api::{ApiError, authpb::Permission, pb};
 
-use super::{working::Working, ApplyError};
+use super::{ApplyError, working::Working};
 use crate::{
-    auth::{check_command, AuthChange, AuthCommand, AuthEnable, AuthKey, Caller, RoleRecord, UserRecord, ROOT},
     Op, Response,
+    auth::{AuthChange, AuthCommand, AuthEnable, AuthKey, Caller, ROOT, RoleRecord, UserRecord, check_command},
 };
 
 /// Checks the caller's permission for a command, in the state that the command is applied to.

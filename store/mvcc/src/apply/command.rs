@@ -1,8 +1,8 @@
 use bytes::Bytes;
-use keelstone_etcd_api::{mvccpb, pb, ApiError};
+use keelstone_etcd_api::{ApiError, mvccpb, pb};
 
-use super::{auth, txn, working::Working, ApplyError};
-use crate::{check, index::Version, read::header, Command, Op, RangeBounds, Response};
+use super::{ApplyError, auth, txn, working::Working};
+use crate::{Command, Op, RangeBounds, Response, check, index::Version, read::header};
 
 /// Applies one command of an entry of `term`. On [`ApplyError::Refused`] nothing was changed.
 pub fn apply(working: &mut Working, command: Command, term: u64) -> Result<Response, ApplyError> {
@@ -135,7 +135,7 @@ fn lease_revoke(working: &mut Working, id: i64) -> Result<pb::LeaseRevokeRespons
 
 /// As in etcd, an answer lists the alarms asked for, or the one that was changed.
 fn alarm(working: &mut Working, request: &pb::AlarmRequest) -> pb::AlarmResponse {
-    use pb::{alarm_request::AlarmAction, AlarmType};
+    use pb::{AlarmType, alarm_request::AlarmAction};
     let one = pb::AlarmMember { member_id: request.member_id, alarm: request.alarm };
     let any = request.alarm == AlarmType::None as i32;
     let alarms = match AlarmAction::try_from(request.action) {

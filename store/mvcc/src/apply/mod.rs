@@ -13,12 +13,12 @@ use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::ApiError;
 
 use crate::{
+    Entry, MvccError, Payload, Reply, Response,
     constants::{RESTORED_FIRST_INDEX, RESTORED_TERM_MIN, REVISIONS_PER_TERM},
     read::ReadError,
-    record::{self, StateRecord, STATE_KEY},
+    record::{self, STATE_KEY, StateRecord},
     shared::{Shared, Writer},
     view::View,
-    Entry, MvccError, Payload, Reply, Response,
 };
 
 use working::Working;

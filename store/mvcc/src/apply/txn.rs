@@ -3,7 +3,7 @@
 
 use keelstone_etcd_api::pb::{self, response_op::Response};
 
-use super::{command, working::Working, ApplyError};
+use super::{ApplyError, command, working::Working};
 use crate::{
     read::{self, header},
     txn::{self, Branch, Operation, Step},

@@ -7,14 +7,14 @@ use prost::Message;
 
 use super::ApplyError;
 use crate::{
+    LeaseEvent, MvccError, RangeBounds,
     auth::AuthKey,
     index::{Index, IndexWriter, Version},
     read,
-    record::{self, LeaseRecord, Revision, FORMAT_VERSION_WITHOUT_LINKS},
+    record::{self, FORMAT_VERSION_WITHOUT_LINKS, LeaseRecord, Revision},
     staged::Staged,
     view::View,
     watch::{Change, Prev, RevisionEvents},
-    LeaseEvent, MvccError, RangeBounds,
 };
 
 /// The working state of one apply batch: the view as changed so far, the staged writes and the events.

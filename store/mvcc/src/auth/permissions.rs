@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use keelstone_etcd_api::authpb::{permission::Type, Permission};
+use keelstone_etcd_api::authpb::{Permission, permission::Type};
 
 /// The kind of access to keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

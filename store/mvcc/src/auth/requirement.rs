@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use keelstone_etcd_api::{
-    pb::{self, request_op::Request},
     ApiError,
+    pb::{self, request_op::Request},
 };
 
 use super::{Access, AuthState, Caller};
-use crate::{read::ReadError, MvccError, Op};
+use crate::{MvccError, Op, read::ReadError};
 
 /// The keys attached to a lease.
 pub type Attached<'a> = &'a dyn Fn(i64) -> Result<Vec<Bytes>, MvccError>;

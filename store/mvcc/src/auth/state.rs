@@ -2,9 +2,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
-use keelstone_etcd_api::{authpb::Permission, ApiError};
+use keelstone_etcd_api::{ApiError, authpb::Permission};
 
-use super::{permissions::Permissions, Access, AuthRecord, Caller, RoleRecord, UserRecord};
+use super::{Access, AuthRecord, Caller, RoleRecord, UserRecord, permissions::Permissions};
 
 /// The user without whom auth cannot be enabled, and the role that may do everything.
 pub const ROOT: &str = "root";

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keelstone_etcd_api::{authpb::Permission, ApiError};
+use keelstone_etcd_api::{ApiError, authpb::Permission};
 
 use super::{Access, AuthContent, AuthStatus, Caller, UserPassword};
 use crate::view::View;

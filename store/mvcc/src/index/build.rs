@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keelstone_engine::{Column, Engine};
 
 use super::{Index, IndexWriter, KeyCounts, Version};
-use crate::{constants::INDEX_BUILD_BATCH_ROWS, load, recent::Recent, record, staged::Staged, MvccError};
+use crate::{MvccError, constants::INDEX_BUILD_BATCH_ROWS, load, recent::Recent, record, staged::Staged};
 
 /// Writes the index of all revisions of a generation, in batches. What an attempt before left is removed. Blocks.
 pub fn build(engine: &dyn Engine, generation: u8) -> Result<(), MvccError> {

@@ -18,8 +18,8 @@
 use bytes::Bytes;
 use keelstone_engine::{Column, Direction};
 
-use super::{rows, Index, Version};
-use crate::{constants::LINKS_MAX, record::Revision, MvccError};
+use super::{Index, Version, rows};
+use crate::{MvccError, constants::LINKS_MAX, record::Revision};
 
 /// Whether a version that has a link to it is listed by its key too.
 pub fn is_listed(version: &Version) -> bool {

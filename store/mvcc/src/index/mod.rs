@@ -14,7 +14,7 @@ use bytes::Bytes;
 use keelstone_engine::{Column, Direction, Page, RangeRequest, Snapshot};
 use keelstone_etcd_api::mvccpb;
 
-use crate::{constants::INDEX_PAGE_ROWS, load::after, recent::Recent, record::Revision, MvccError, RangeBounds};
+use crate::{MvccError, RangeBounds, constants::INDEX_PAGE_ROWS, load::after, recent::Recent, record::Revision};
 
 pub use build::build;
 pub use counts::{Bucket, KeyCounts};

@@ -17,7 +17,7 @@ use std::ops::Bound;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::{record::Revision, MvccError, RangeBounds};
+use crate::{MvccError, RangeBounds, record::Revision};
 
 const CURRENT: u8 = 0;
 const HISTORY: u8 = 1;

@@ -2,8 +2,8 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::{
-    record::{self, Revision},
     MvccError,
+    record::{self, Revision},
 };
 
 /// One version of a key; a deletion if `version` is 0.

@@ -1,8 +1,8 @@
 use bytes::Bytes;
 use keelstone_engine::{Column, Direction, RangeRequest, Snapshot};
 
-use super::{counts::Changed, history, rows, KeyCounts, Version};
-use crate::{constants::BUCKET_KEYS_MAX, record::Revision, staged::Staged, MvccError};
+use super::{KeyCounts, Version, counts::Changed, history, rows};
+use crate::{MvccError, constants::BUCKET_KEYS_MAX, record::Revision, staged::Staged};
 
 /// Adds versions to the index.
 pub struct IndexWriter<'a> {

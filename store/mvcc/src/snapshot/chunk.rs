@@ -3,8 +3,8 @@ use keelstone_engine::Column;
 use prost::Message;
 
 use crate::{
-    record::{self, StateRecord, DATA_COLUMNS},
     MvccError,
+    record::{self, DATA_COLUMNS, StateRecord},
 };
 
 /// A piece of a snapshot. On the wire: CRC-32C of the rest (little endian), then this message.

@@ -1,4 +1,4 @@
-use std::sync::{atomic::Ordering, Arc};
+use std::sync::{Arc, atomic::Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use keelstone_engine::{Batch, Column};
@@ -6,14 +6,14 @@ use keelstone_env::bug::{self, Bug};
 
 use super::chunk::Chunk;
 use crate::{
+    Applied, LeaseEvent, MvccError,
     compact::Sweep,
     index, load,
     record::{
-        self, StateRecord, DATA_COLUMNS, FORMAT_VERSION_WITHOUT_INDEX, FORMAT_VERSION_WITHOUT_LINKS, STATE_KEY,
-        SWEPT_KEY,
+        self, DATA_COLUMNS, FORMAT_VERSION_WITHOUT_INDEX, FORMAT_VERSION_WITHOUT_LINKS, STATE_KEY, SWEPT_KEY,
+        StateRecord,
     },
     shared::Shared,
-    Applied, LeaseEvent, MvccError,
 };
 
 /// Keys with this end are left out with [`Bug::IncompleteInstall`].

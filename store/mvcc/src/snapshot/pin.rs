@@ -5,10 +5,9 @@ use keelstone_engine::{Direction, RangeRequest};
 
 use super::chunk::{Chunk, Pair};
 use crate::{
-    load,
-    record::{self, StateRecord, DATA_COLUMNS},
+    Applied, MvccError, load,
+    record::{self, DATA_COLUMNS, StateRecord},
     view::View,
-    Applied, MvccError,
 };
 
 /// A consistent view of the whole state, as it was when it was pinned.

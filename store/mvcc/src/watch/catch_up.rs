@@ -5,14 +5,14 @@ use keelstone_engine::{Column, Direction, RangeRequest};
 use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::mvccpb::{self, event::EventType};
 
-use super::event::{event_bytes, Change, Filter, Prev};
+use super::event::{Change, Filter, Prev, event_bytes};
 use crate::{
+    MvccError,
     constants::WATCH_BATCH_BYTES_MAX,
     load,
     record::{self, Revision},
     shared::Shared,
     view::View,
-    MvccError,
 };
 
 /// Pages read in one go at most, so that a watcher that finds little still gives way.

@@ -1,7 +1,7 @@
 use keelstone_etcd_api::mvccpb::{self, event::EventType};
 
 use super::WatchSpec;
-use crate::{index::Index, read, record::Revision, MvccError, RangeBounds};
+use crate::{MvccError, RangeBounds, index::Index, read, record::Revision};
 
 /// All changes of one revision, in order.
 pub struct RevisionEvents {

@@ -7,12 +7,12 @@ use keelstone_env::{
 use tokio::sync::Notify;
 
 use super::{
-    catch_up::{self, CaughtUp},
-    event::{event_bytes, Filter, RevisionEvents},
-    hub::Work,
     WatchBatch, WatchSpec,
+    catch_up::{self, CaughtUp},
+    event::{Filter, RevisionEvents, event_bytes},
+    hub::Work,
 };
-use crate::{constants::WATCH_BATCH_BYTES_MAX, shared::Shared, MvccError};
+use crate::{MvccError, constants::WATCH_BATCH_BYTES_MAX, shared::Shared};
 
 /// One watch. Dropping it cancels it.
 pub struct Watcher {

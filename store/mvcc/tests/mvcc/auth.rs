@@ -1,13 +1,12 @@
 //! Users, roles and what they allow: at apply, after a restart, after a snapshot.
 
 use keelstone_etcd_api::{
-    authpb,
+    ApiError, authpb,
     pb::{self, compare::CompareResult, request_op::Request},
-    ApiError,
 };
 use keelstone_mvcc::{AuthChange, AuthCommand, AuthEnable, Caller, Entry, Op, Payload, Reply};
 
-use crate::support::{delete, put, range, Store};
+use crate::support::{Store, delete, put, range};
 
 fn change(store: &Store, change: AuthChange) -> Reply {
     store.apply(Op::Auth(AuthCommand { change: Some(change) }))

@@ -3,10 +3,10 @@
 use futures::FutureExt;
 use keelstone_engine::MemEngine;
 use keelstone_etcd_api::{
-    pb::{self, request_op::Request},
     ApiError,
+    pb::{self, request_op::Request},
 };
-use keelstone_mvcc::{check, constants::*, MvccOptions, Op, Reads, Response, WatchBatch, WatchSpec};
+use keelstone_mvcc::{MvccOptions, Op, Reads, Response, WatchBatch, WatchSpec, check, constants::*};
 
 use crate::support::*;
 

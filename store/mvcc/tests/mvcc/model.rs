@@ -4,7 +4,7 @@
 use futures::FutureExt;
 use keelstone_engine::MemEngine;
 use keelstone_etcd_api::pb::{self, compare::TargetUnion, request_op::Request};
-use keelstone_mvcc::{check, constants, MvccOptions, Op, Response, WatchBatch, WatchSpec};
+use keelstone_mvcc::{MvccOptions, Op, Response, WatchBatch, WatchSpec, check, constants};
 use proptest::prelude::*;
 
 use crate::{model_state::Model, support::*};

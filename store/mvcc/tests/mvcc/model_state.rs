@@ -1,9 +1,9 @@
 //! A naive store: every version of every key in one list, and answers by looking through all of it.
 
 use keelstone_etcd_api::{
+    ApiError,
     mvccpb::KeyValue,
     pb::{self, compare::TargetUnion, request_op::Request, response_op::Response as OpResponse},
-    ApiError,
 };
 
 #[derive(Clone, Default)]

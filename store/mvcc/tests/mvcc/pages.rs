@@ -3,10 +3,10 @@
 
 use keelstone_engine::{Batch, Column, Direction, Engine, RangeRequest};
 use keelstone_etcd_api::{
-    pb::{self, request_op::Request},
     ApiError,
+    pb::{self, request_op::Request},
 };
-use keelstone_mvcc::{constants::BUCKET_KEYS_MAX, Op, Response};
+use keelstone_mvcc::{Op, Response, constants::BUCKET_KEYS_MAX};
 use proptest::prelude::*;
 
 use crate::{model_state::Model, support::*};

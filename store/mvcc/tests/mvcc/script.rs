@@ -24,9 +24,9 @@ use keelstone_etcd_api::{
     mvccpb,
     pb::{self, compare::TargetUnion, request_op::Request, response_op::Response as OpResponse},
 };
-use keelstone_mvcc::{check, constants, LeaseExpire, MvccOptions, Op, Reply, Response, WatchBatch, WatchSpec, Watcher};
+use keelstone_mvcc::{LeaseExpire, MvccOptions, Op, Reply, Response, WatchBatch, WatchSpec, Watcher, check, constants};
 
-use crate::support::{bytes, op, text, Store};
+use crate::support::{Store, bytes, op, text};
 
 pub struct Runner {
     store: Store,

@@ -1,6 +1,6 @@
 //! Ranges in chunks: merged, they are the answer of one range.
 
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_mvcc::RangeChunks;
 
 use crate::support::*;
@@ -123,11 +123,7 @@ fn an_answer_that_is_not_admitted_is_not_read() {
     let mut asked = 0;
     let mut admit = |bytes: usize| {
         asked += bytes;
-        if asked > 200_000 {
-            Err(ApiError::TooManyRequests)
-        } else {
-            Ok(())
-        }
+        if asked > 200_000 { Err(ApiError::TooManyRequests) } else { Ok(()) }
     };
     assert_eq!(store.mvcc.range_admitted(&range("k", "l"), &mut admit), Err(ApiError::TooManyRequests));
     // It is asked for all values before any is read.

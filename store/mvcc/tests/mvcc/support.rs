@@ -1,14 +1,14 @@
 //! Helpers of the tests: a store that applies one command after the other, and ways to say things shortly.
 
 use std::sync::{
-    atomic::{AtomicU64, Ordering},
     Arc,
+    atomic::{AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
 use keelstone_engine::{Engine, MemEngine};
 use keelstone_etcd_api::pb::{self, request_op::Request};
-use keelstone_mvcc::{txn_writes, Caller, Command, Entry, Mvcc, MvccOptions, Op, Payload, Reply, Response};
+use keelstone_mvcc::{Caller, Command, Entry, Mvcc, MvccOptions, Op, Payload, Reply, Response, txn_writes};
 
 pub struct Store {
     pub mvcc: Mvcc,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{header::HOST, Method, Request, StatusCode, Uri};
+use http::{Method, Request, StatusCode, Uri, header::HOST};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::SendRequest;
 use keelstone_env::{ClientTls, Env, HttpClient};

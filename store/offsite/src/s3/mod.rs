@@ -8,7 +8,7 @@ mod url;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 pub use connection::Authorities;
 use connection::Connection;
@@ -21,12 +21,12 @@ use rusty_s3::{Credentials, S3Action, UrlStyle};
 pub use url::S3Url;
 
 use crate::{
+    Bucket, Object, OffsiteError,
     bucket::is_plain,
     constants::{
         ANSWER_BYTES_MAX, BYTES_PER_S_MIN, LIST_PAGES_MAX, PIECE_BYTES_MAX, REQUEST_PAUSE, REQUEST_TIME_MAX,
         REQUEST_TRIES, SIGNATURE_LIFE,
     },
-    Bucket, Object, OffsiteError,
 };
 
 /// How a bucket is reached.

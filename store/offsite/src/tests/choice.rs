@@ -1,9 +1,9 @@
 use keelstone_backup::{archive::Target, constants::EPOCH_REVISIONS};
 
 use crate::{
-    choice::{choose, has_expired, lineage, NoChoice},
-    manifest::{Content, File, Log, Manifest},
     RemoteBackup,
+    choice::{NoChoice, choose, has_expired, lineage},
+    manifest::{Content, File, Log, Manifest},
 };
 
 const HOUR: u64 = 3_600_000;

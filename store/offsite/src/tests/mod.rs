@@ -27,7 +27,7 @@ use tempfile::TempDir;
 use tokio::{
     sync::oneshot,
     task::JoinHandle,
-    time::{sleep, Instant},
+    time::{Instant, sleep},
 };
 
 use crate::{Bucket, Digest, Key, Object, Offsite, OffsiteError, OffsiteOptions, Remote, Scratch};

@@ -14,7 +14,7 @@ use openraft::raft::TransferLeaderRequest;
 use super::probe::Witnesses;
 use crate::{
     core::Core,
-    model::{trace::Event, Testimony, Vote},
+    model::{Testimony, Vote, trace::Event},
     peer::probe_response::Finding,
     transport::convert,
 };

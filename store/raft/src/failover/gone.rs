@@ -2,7 +2,7 @@
 
 use tokio::time::{sleep, sleep_until, timeout_at};
 
-use crate::{core::Core, peer::probe_response::Finding, RaftNode};
+use crate::{RaftNode, core::Core, peer::probe_response::Finding};
 
 impl RaftNode {
     /// Resolves when this member leads and `member` is gone: it has left the cluster, or a quorum of the voters finds that

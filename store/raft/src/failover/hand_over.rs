@@ -13,7 +13,7 @@ use crate::{
         BACKLOG_BYTES_MIN, DISTANT_ROUND_TRIP, DISTANT_TIME_MAX, FASTER_RATIO, FASTER_WRITE_RATIO, SLOW_WRITE_MAX,
     },
     core::Core,
-    members::membership::{has_answered, MemberProgress},
+    members::membership::{MemberProgress, has_answered},
     pace::micros_in,
     peer,
 };

@@ -2,14 +2,15 @@
 
 use std::future::ready;
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::{
+    RaftNode,
     constants::{ELECTION_TIMEOUT_MAX, FORWARDED_DRAIN_TIME_MAX, HAND_OVER_TIME_MAX, LATE_ANSWER_TIME_MAX},
     core::Core,
-    peer, RaftNode,
+    peer,
 };
 
 impl RaftNode {

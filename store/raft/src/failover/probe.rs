@@ -8,19 +8,19 @@
 
 use std::{collections::BTreeMap, io, time::Duration};
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use keelstone_env::{
-    bug::{self, Bug},
     Backoff,
+    bug::{self, Bug},
 };
-use tokio::time::{sleep, sleep_until, timeout, Instant};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
 
 use crate::{
     constants::LATE_ANSWER_TIME_MAX,
     core::Core,
     members::rules,
-    model::{trace::Event, Testimony},
+    model::{Testimony, trace::Event},
     peer::{self, probe_response::Finding},
     transport::{client::Client, convert},
 };
@@ -119,11 +119,7 @@ impl Core {
         }
         let since = self.silent_since(member);
         sleep_until(since + self.timing().gone_after()).await;
-        if self.silent_since(member) == since {
-            Finding::Silent
-        } else {
-            Finding::Alive
-        }
+        if self.silent_since(member) == since { Finding::Silent } else { Finding::Alive }
     }
 
     /// Followers do not talk to each other, so a leader does not count the time in which it followed another member.

@@ -7,7 +7,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use keelstone_env::{
     bug::{self, Bug},
     hedged,
@@ -17,12 +17,12 @@ use tokio::time::{sleep, timeout};
 
 use super::candidacy::Candidacy;
 use crate::{
+    RaftError,
     constants::ELECTION_TIMEOUT_MAX,
     core::Core,
     members::rules::is_quorum,
     transport::convert,
     types::{RaftState, TypeConfig, Vote},
-    RaftError,
 };
 
 /// A member's part in elections at one moment.

@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use openraft::{async_runtime::WatchReceiver, RaftMetrics, ServerState};
+use openraft::{RaftMetrics, ServerState, async_runtime::WatchReceiver};
 use tokio::sync::watch;
 
 use crate::{
+    RaftStatus,
     core::Core,
     members::rules,
-    model::{trace::Event, Entry},
+    model::{Entry, trace::Event},
     types::{StoredMembership, TypeConfig},
-    RaftStatus,
 };
 
 pub(crate) async fn run(core: Arc<Core>) {

@@ -6,17 +6,17 @@ use keelstone_env::{bug::TimingBug, hedged};
 use openraft::raft::AppendEntriesRequest;
 
 use crate::{
+    Timing,
     constants::ELECTION_ROUND_MAX,
     core::Core,
-    pace::{micros_in, Delays},
+    pace::{Delays, micros_in},
     peer,
     transport::{
         client::Client,
         convert,
-        network::{unreachable, Appended, Error, Link},
+        network::{Appended, Error, Link, unreachable},
     },
     types::TypeConfig,
-    Timing,
 };
 
 pub(crate) async fn run(core: Arc<Core>) {

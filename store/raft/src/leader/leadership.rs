@@ -15,13 +15,14 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
-use futures::{future, stream::FuturesUnordered, Future, StreamExt};
+use futures::{Future, StreamExt, future, stream::FuturesUnordered};
 use keelstone_env::{
     bug::{self, Bug},
     fault::{self, Point},
 };
 
 use crate::{
+    RaftError,
     constants::WITNESS_HEDGE_DELAY,
     core::Core,
     log::log_store::saved_vote,
@@ -30,7 +31,6 @@ use crate::{
     peer,
     transport::convert,
     types::{LogId, RaftState, Vote},
-    RaftError,
 };
 
 /// A member, and the vote that its log had at some moment.

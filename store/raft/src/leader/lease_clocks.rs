@@ -14,8 +14,8 @@ use std::{
 };
 
 use keelstone_env::{
-    bug::{self, Bug},
     Env,
+    bug::{self, Bug},
 };
 use keelstone_mvcc::{LeaseEvent, LeaseInfo};
 use tokio::time::Instant;

@@ -14,10 +14,11 @@ use prost::Message;
 use tokio::time::Instant;
 
 use crate::{
-    constants::{LEASES_LISTED_MAX, LEASE_EXPIRIES_BATCH_MAX, PAUSE_GRACE, PAUSE_NOTICED},
+    RaftError,
+    constants::{LEASE_EXPIRIES_BATCH_MAX, LEASES_LISTED_MAX, PAUSE_GRACE, PAUSE_NOTICED},
     core::{Core, Leader},
     log::outcome::Outcome,
-    peer, RaftError,
+    peer,
 };
 
 /// The poll interval for expired leases, and so the longest delay of an expiry.

@@ -10,11 +10,12 @@ use tokio::{
 };
 
 use crate::{
+    RaftError,
     constants::READS_QUEUED_MAX,
     core::{Core, Leader},
     leader::leadership::LeaderCheck,
     model::trace::Event,
-    peer, RaftError,
+    peer,
 };
 
 /// The pause before a failed round is retried with the same leader.

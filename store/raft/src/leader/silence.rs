@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use keelstone_env::bug::{self, Bug};
 
-use crate::{pace::Pacer, Timing};
+use crate::{Timing, pace::Pacer};
 
 /// Up to this number of voters, a leader and one member that hears it are a quorum. Silence would then only replace
 /// the leader whenever all members are slow for a moment.

@@ -3,15 +3,15 @@
 use std::{fmt::Debug, io, ops::Bound, ops::RangeBounds};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use futures::{stream, Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
 use keelstone_env::{
     bug::{self, Bug, TimingBug},
     fault::{self, Point, Sight},
 };
 use keelstone_wal::{LogEntry, Wal};
 use openraft::{
-    storage::{IOFlushed, RaftLogStorage},
     EntryPayload, LogState, OptionalSend, RaftLogReader,
+    storage::{IOFlushed, RaftLogStorage},
 };
 use prost::Message;
 

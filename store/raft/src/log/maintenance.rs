@@ -1,7 +1,7 @@
 //! The task that flushes the state machine and then purges the log, so that a restart replays little and the
 //! log stays small.
 
-use std::{sync::atomic::Ordering, sync::Arc, time::Duration};
+use std::{sync::Arc, sync::atomic::Ordering, time::Duration};
 
 use keelstone_env::fault::{self, Point};
 use openraft::async_runtime::WatchReceiver;

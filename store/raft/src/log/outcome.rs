@@ -6,8 +6,8 @@ use keelstone_mvcc::{Reply, Response};
 use prost::Message;
 
 use crate::{
-    peer::{self, outcome::Kind},
     RaftError,
+    peer::{self, outcome::Kind},
 };
 
 /// The outcome of one proposal.

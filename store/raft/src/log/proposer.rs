@@ -7,17 +7,17 @@ use bytes::Bytes;
 use keelstone_env::fault::{self, Point, Sight};
 use keelstone_mvcc::Response;
 use tokio::{
-    sync::{mpsc, oneshot, OwnedSemaphorePermit, Semaphore},
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
     time::Instant,
 };
 
 use crate::{
-    constants::{PROPOSALS_BATCH_BYTES_MAX, PROPOSALS_BATCH_MAX, PROPOSAL_BATCHES_IN_FLIGHT_MAX},
+    RaftError,
+    constants::{PROPOSAL_BATCHES_IN_FLIGHT_MAX, PROPOSALS_BATCH_BYTES_MAX, PROPOSALS_BATCH_MAX},
     core::{Core, Leader},
     log::{gate, outcome::Outcome},
     peer,
     transport::{client::Client, peers::never_sent},
-    RaftError,
 };
 
 /// The pause before a command that no leader accepted is retried with the same leader.
@@ -38,11 +38,7 @@ impl Pending {
 }
 
 fn batch_max() -> usize {
-    if fault::rare(Point::ProposerOne) {
-        1
-    } else {
-        PROPOSALS_BATCH_MAX
-    }
+    if fault::rare(Point::ProposerOne) { 1 } else { PROPOSALS_BATCH_MAX }
 }
 
 pub(crate) struct Proposer {

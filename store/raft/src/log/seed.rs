@@ -4,18 +4,18 @@ use std::{collections::BTreeMap, path::Path};
 
 use keelstone_env::Env;
 use keelstone_mvcc::{
-    constants::{RESTORED_FIRST_INDEX, REVISIONS_PER_TERM},
     Applied,
+    constants::{RESTORED_FIRST_INDEX, REVISIONS_PER_TERM},
 };
 use keelstone_wal::{Wal, WalOptions};
 use prost::Message;
 
 use crate::{
+    MemberInfo, RaftError,
     log::log_store::encode_log_id,
     state::state_machine::applied_out,
     transport::convert,
-    types::{log_id, Membership, StoredMembership, Vote},
-    MemberInfo, RaftError,
+    types::{Membership, StoredMembership, Vote, log_id},
 };
 
 /// Where a restored cluster's log begins. Not at 0: a member that joins later must be sent the state as a

@@ -9,10 +9,10 @@ use futures::{Stream, TryStreamExt};
 use keelstone_env::Env;
 use keelstone_wal::{Wal, WalOptions};
 use openraft::{
+    EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageError,
     entry::RaftEntry,
     storage::{EntryResponder, RaftStateMachine},
     testing::log::{StoreBuilder, Suite},
-    EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageError,
 };
 
 use crate::{

@@ -3,13 +3,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use openraft::{async_runtime::WatchReceiver, ChangeMembers};
+use openraft::{ChangeMembers, async_runtime::WatchReceiver};
 
 use crate::{
+    RaftError,
     constants::{AUTOPILOT_INTERVAL, BAD_DISK_REST},
     core::Core,
     members::{membership::MemberProgress, rules::MemberChange},
-    RaftError,
 };
 
 pub(crate) async fn run(core: Arc<Core>) {

@@ -7,9 +7,9 @@ use keelstone_env::{DiskLock, Env};
 use prost::Message;
 
 use crate::{
+    MemberInfo, RaftError,
     constants::{DATA_LOCK_TIME_MAX, OLD_PEERS_MAX, PREDECESSORS_MAX},
     peer::Lineage,
-    MemberInfo, RaftError,
 };
 
 const FILE: &str = "member";

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use crate::{
+    MemberInfo, RaftError,
     core::Core,
     model, peer,
     transport::{convert, peers::Peers},
     types::{LogId, StoredMembership},
-    MemberInfo, RaftError,
 };
 
 /// A member's answer about itself.

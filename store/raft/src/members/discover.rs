@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use keelstone_env::{ClientTls, Env, TlsFiles};
 
-use crate::{members::describe::describe, transport::peers::Peers, MemberInfo, RaftError};
+use crate::{MemberInfo, RaftError, members::describe::describe, transport::peers::Peers};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 

@@ -10,7 +10,7 @@
 use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::Op;
 
-use crate::{constants::LEVEL_TIME_MAX, core::Core, members::rules::MemberChange, RaftError};
+use crate::{RaftError, constants::LEVEL_TIME_MAX, core::Core, members::rules::MemberChange};
 
 const LEVEL_FIRST: u32 = 1;
 const LEVEL_MEMBERS: u32 = 2;

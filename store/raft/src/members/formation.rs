@@ -37,11 +37,7 @@ pub(crate) fn judge(cluster_id: u64, members: usize, answers: &BTreeMap<u64, Ans
     }
     let new_members = answers.values().filter(|answer| answer.is_new).count();
     let enough = if quorum > 1 { members - quorum + 1 } else { 0 };
-    if new_members + 1 >= quorum || answers.len() >= enough {
-        Verdict::TakePart
-    } else {
-        Verdict::Wait
-    }
+    if new_members + 1 >= quorum || answers.len() >= enough { Verdict::TakePart } else { Verdict::Wait }
 }
 
 /// Why one answer alone keeps a founder of `cluster_id` out.

@@ -4,20 +4,20 @@ use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
 
 use keelstone_etcd_api::ApiError;
 use openraft::{
+    ChangeMembers, RaftMetrics,
     async_runtime::WatchReceiver,
     errors::{ChangeMembershipError, ClientWriteError},
-    ChangeMembers, RaftMetrics,
 };
 use tokio::time::Instant;
 
 use crate::{
+    MemberInfo, RaftError,
     constants::{LEARNERS_MAX, PROMOTION_LAG_ENTRIES_MAX},
     core::{Core, Leader},
     members::rules::{self, MemberChange, Step, View},
     peer,
     transport::peers::never_sent,
     types::TypeConfig,
-    MemberInfo, RaftError,
 };
 
 /// Pause before a change that had to wait for another one, or for a leader, is tried again.

@@ -1,13 +1,13 @@
 //! What a start finds out from the disk alone: whose folder this is, and whether its log can be trusted.
 
 use keelstone_env::{
-    bug::{self, Bug},
     Env,
+    bug::{self, Bug},
 };
 use keelstone_mvcc::Mvcc;
 use keelstone_wal::Wal;
 
-use crate::{members::data_dir::DataOwner, types::StoredMembership, MemberInfo, RaftConfig, RaftError};
+use crate::{MemberInfo, RaftConfig, RaftError, members::data_dir::DataOwner, types::StoredMembership};
 
 /// Makes the folder that of the member in `config`, and returns its owner. The folder is locked and its log is open. Blocks.
 ///

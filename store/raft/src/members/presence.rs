@@ -9,10 +9,10 @@ use std::{
 use keelstone_etcd_api::ApiError;
 
 use crate::{
+    RaftError, RaftStatus,
     constants::PRESENCE_INTERVAL,
     core::Core,
     members::{data_dir::DataOwner, describe::Description, rules::MemberChange, succession},
-    RaftError, RaftStatus,
 };
 
 /// One in this number of rounds also asks the other members about themselves.

@@ -8,12 +8,12 @@ use keelstone_wal::{LogEntry, Wal, WalOptions};
 use prost::Message;
 
 use crate::{
+    MemberInfo, RaftError,
     constants::LOG_PAGE_BYTES_MAX,
-    members::data_dir::{lock_data_dir, DataOwner},
+    members::data_dir::{DataOwner, lock_data_dir},
     peer,
     transport::convert,
     types::{Membership, StoredMembership, Vote},
-    MemberInfo, RaftError,
 };
 
 /// The state that a recovery starts from, and its result.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, error::Error, time::Duration};
 
-use crate::{peer, RaftNode};
+use crate::{RaftNode, peer};
 
 pub(crate) type Reporter = Box<dyn Fn() -> Vec<u8> + Send + Sync>;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_etcd_api::ApiError;
 
-use crate::{members::features, MemberInfo};
+use crate::{MemberInfo, members::features};
 
 /// Whether the members that `agree` are a majority of each set of voters. There are two sets while the membership changes.
 pub(crate) fn is_quorum(configs: &[BTreeSet<u64>], agree: impl Fn(&u64) -> bool) -> bool {
@@ -194,11 +194,7 @@ pub(crate) fn step(change: &MemberChange, view: &View<'_>) -> Result<Step, ApiEr
 }
 
 fn set_info(id: u64, old: &MemberInfo, new: MemberInfo) -> Step {
-    if *old == new {
-        Step::Nothing
-    } else {
-        Step::SetInfo(id, new)
-    }
+    if *old == new { Step::Nothing } else { Step::SetInfo(id, new) }
 }
 
 /// The feature level that all members support: the lowest among the voters (1 for a voter that has reported none) and

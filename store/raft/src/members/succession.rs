@@ -8,15 +8,15 @@ use std::{collections::BTreeMap, sync::Arc};
 use keelstone_env::bug::LifecycleBug;
 
 use crate::{
+    RaftError,
     constants::{OLD_PEER_EAGER_TIME, OLD_PEER_INTERVAL, OLD_PEER_LATE_INTERVAL, PRESENCE_INTERVAL},
     core::Core,
     members::{
         data_dir::DataOwner,
-        describe::{ask, Description},
+        describe::{Description, ask},
     },
     model::{self, trace::Event},
     peer::{self, Lineage},
-    RaftError,
 };
 
 /// Whether the cluster `new` has replaced `old`. Never true both ways. Two restores of one backup do not always know of each

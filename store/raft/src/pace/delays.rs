@@ -5,8 +5,9 @@ use std::time::Duration;
 use keelstone_env::Backoff;
 
 use crate::{
+    Timing,
     constants::{ELECTION_ROUND_MAX, ELECTION_TIMEOUT_MAX},
-    peer, Timing,
+    peer,
 };
 
 /// What an election takes on healthy hardware, at most.

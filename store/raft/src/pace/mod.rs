@@ -22,14 +22,14 @@ use std::{
 use keelstone_env::Env;
 use tokio::time::Instant;
 
-pub(crate) use delays::{micros_in, micros_out, Delays};
+pub(crate) use delays::{Delays, micros_in, micros_out};
 use followers::Followers;
-use recent::{replacing, Peak, Recent};
+use recent::{Peak, Recent, replacing};
 pub use report::{FollowerPace, Pace};
 
 use crate::{
-    constants::{DISTANT_ROUND_TRIP, GAP_MAX},
     Timing,
+    constants::{DISTANT_ROUND_TRIP, GAP_MAX},
 };
 
 /// Collects one member's measurements and derives its time-outs. Cheap to clone.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use openraft::async_runtime::WatchReceiver;
 
-use crate::{core::Core, RaftNode, Timing};
+use crate::{RaftNode, Timing, core::Core};
 
 /// How fast a member finds its disk and its links, and the time-outs that follow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

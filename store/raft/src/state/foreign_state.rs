@@ -7,7 +7,7 @@ use keelstone_mvcc::{Mvcc, MvccError};
 use tonic::Streaming;
 
 use crate::{
-    peer,
+    RaftConfig, RaftError, peer,
     state::{
         repair::DAMAGED,
         snapshot::{SnapshotHandle, Spooled},
@@ -15,7 +15,6 @@ use crate::{
     },
     transport::{client::Client, service},
     types::SnapshotMeta,
-    RaftConfig, RaftError,
 };
 
 /// The state of another member as of `meta`, which that member has begun to send.

@@ -8,12 +8,12 @@ use keelstone_mvcc::Mvcc;
 use keelstone_wal::Wal;
 
 use crate::{
+    RaftConfig, RaftError,
     constants::REPAIR_RETRY_PAUSE,
     log::log_store::LogStore,
-    members::data_dir::{addresses_but, DataOwner},
+    members::data_dir::{DataOwner, addresses_but},
     state::{foreign_state::ForeignState, state_machine::applied_in},
     transport::peers::Peers,
-    RaftConfig, RaftError,
 };
 
 /// Returns once the state has all that the log was purged of, however long it takes until another member gives it; says

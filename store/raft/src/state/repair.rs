@@ -2,7 +2,7 @@
 //! CORRUPT under its id), or it has met the damage itself, when it read or applied something; then it raises that alarm.
 //! It serves nothing until the state is replaced; it goes on voting and keeping the log, which is not in doubt.
 
-use std::sync::{atomic::Ordering, Arc, PoisonError};
+use std::sync::{Arc, PoisonError, atomic::Ordering};
 
 use futures::future::BoxFuture;
 use keelstone_etcd_api::pb::alarm_request::AlarmAction;
@@ -10,22 +10,21 @@ use keelstone_mvcc::is_quarantined;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::{
+    RaftError,
     constants::{QUARANTINE_POLL_INTERVAL, REPAIR_RETRY_PAUSE},
     core::{Core, Leader},
     members::membership::MemberProgress,
     peer,
     state::{
         damage_note::DamageNote,
-        foreign_state::{unknown, ForeignState},
+        foreign_state::{ForeignState, unknown},
         state_check::{alarm, is_in_doubt},
     },
     transport::client::Client,
-    RaftError,
 };
 
 /// The advice for a member that cannot repair itself while it runs.
-pub(crate) const DAMAGED: &str =
-    "this member's state is damaged and cannot be repaired in place: restart the member, and it copies the state from \
+pub(crate) const DAMAGED: &str = "this member's state is damaged and cannot be repaired in place: restart the member, and it copies the state from \
      another member; if it is the only member, restore a backup";
 
 /// Saves a copy of the member's state. After an error the state stays as it is, and the call is repeated.

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use futures::StreamExt;
 use keelstone_etcd_api::pb::{self, alarm_request::AlarmAction};
-use keelstone_mvcc::{is_quarantined, Command, Mvcc, Op};
+use keelstone_mvcc::{Command, Mvcc, Op, is_quarantined};
 use prost::Message;
 
 use crate::{

@@ -3,30 +3,30 @@
 use std::{
     io,
     sync::{
-        atomic::{AtomicBool, AtomicU64, Ordering},
         Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
 use bytes::Bytes;
-use futures::{future::BoxFuture, Stream, StreamExt};
-use keelstone_env::fault::{self, Point, Sight};
+use futures::{Stream, StreamExt, future::BoxFuture};
 use keelstone_env::Env;
+use keelstone_env::fault::{self, Point, Sight};
 use keelstone_mvcc::{Applied, Command, Entry as MvccEntry, Mvcc, Payload, Reply};
 use keelstone_wal::Wal;
 use openraft::{
-    storage::{ApplyResponder, EntryResponder, RaftStateMachine},
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
+    storage::{ApplyResponder, EntryResponder, RaftStateMachine},
 };
 use prost::Message;
-use tokio::sync::{watch, Notify};
+use tokio::sync::{Notify, watch};
 
 use crate::{
     constants::{
         APPLY_BATCH_BYTES_MAX, APPLY_BATCH_MAX, APPLY_SHORT_BYTES_MAX, APPLY_SHORT_ENTRIES_MAX, FLUSH_ENTRIES,
         QUARANTINE_POLL_INTERVAL,
     },
-    log::log_store::{decode_log_id, encode_log_id, LogStore},
+    log::log_store::{LogStore, decode_log_id, encode_log_id},
     peer,
     state::{
         hash_history::{HashHistory, INTERVAL_ENTRIES},
@@ -79,11 +79,7 @@ impl Progress {
 
 /// The index after the last applied entry.
 fn applied_end(applied: &Applied) -> u64 {
-    if applied.log_id.is_empty() {
-        0
-    } else {
-        applied.index + 1
-    }
+    if applied.log_id.is_empty() { 0 } else { applied.index + 1 }
 }
 
 /// Applies committed entries. Clones share everything.

@@ -18,8 +18,8 @@ use std::{
 
 use futures::{Stream, StreamExt};
 use keelstone_env::{
-    fault::{self, Point},
     Env,
+    fault::{self, Point},
 };
 use tokio::{sync::watch, time::Instant};
 use tonic::{Response, Status};
@@ -31,7 +31,7 @@ use crate::{
     transport::{
         client::Client,
         convert,
-        network::{within, Error},
+        network::{Error, within},
     },
     types::{Snapshot, Vote},
 };

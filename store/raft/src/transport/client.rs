@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use tonic::{service::interceptor::InterceptedService, transport::Channel, Response, Status};
+use tonic::{Response, Status, service::interceptor::InterceptedService, transport::Channel};
 
 use crate::{
     peer::{self, answer::Result as Outcome, call::Method, peer_client::PeerClient},

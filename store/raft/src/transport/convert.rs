@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use openraft::{
-    raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse},
     EntryPayload,
+    raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse},
 };
 use prost::Message;
 
 use crate::{
-    peer,
+    MemberInfo, peer,
     types::{self, Entry, LogId, Membership, Proposal, StoredMembership, TypeConfig, Vote},
-    MemberInfo,
 };
 
 /// A malformed message, and what is wrong with it.

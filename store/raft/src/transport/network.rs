@@ -2,26 +2,27 @@
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-use futures::{future::BoxFuture, stream::BoxStream, Stream, StreamExt, TryStreamExt};
+use futures::{Stream, StreamExt, TryStreamExt, future::BoxFuture, stream::BoxStream};
 use keelstone_env::{
+    Env,
     bug::{self, Bug, TimingBug},
     fault::{self, Point},
-    Env,
 };
 use keelstone_mvcc::Mvcc;
 use openraft::{
+    OptionalSend,
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, RaftNetworkFactory, RaftNetworkV2},
     raft::{
         AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
-    OptionalSend,
 };
 use tokio::sync::watch;
 use tonic::{Response, Status};
 
 use crate::{
+    MemberInfo, RaftStatus, Timing,
     constants::{APPENDS_IN_FLIGHT_MAX, ELECTION_ROUND_MAX, REPEATED_LATE, STREAM_ERROR_PAUSE},
     peer,
     state::{
@@ -35,7 +36,6 @@ use crate::{
         peers::Peers,
     },
     types::{Snapshot, TypeConfig, Vote},
-    MemberInfo, RaftStatus, Timing,
 };
 
 pub(crate) type Error = RPCError<TypeConfig>;

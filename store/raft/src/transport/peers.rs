@@ -7,19 +7,19 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::{following_connector, ChannelOptions, ClientTls, Env, TlsConnector, TlsFiles};
-use tonic::{metadata::MetadataValue, service::Interceptor, Request, Status};
+use keelstone_env::{ChannelOptions, ClientTls, Env, TlsConnector, TlsFiles, following_connector};
+use tonic::{Request, Status, metadata::MetadataValue, service::Interceptor};
 
 use crate::{
+    RaftConfig, Timing,
     constants::{DESCRIBE_TIME_MAX, MESSAGE_BYTES_MAX},
     pace::Pacer,
     peer::peer_client::PeerClient,
     transport::{
         client::Client,
-        connection::{never_connected, Destination, CONNECT_TIME_MAX},
+        connection::{CONNECT_TIME_MAX, Destination, never_connected},
         contacts::Contacts,
     },
-    RaftConfig, Timing,
 };
 
 /// The addressee of a call: cluster id and member id. A call that reached the wrong member is refused.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use futures::{future::ready, stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, future::ready, stream::FuturesUnordered};
 
-use crate::{core::Core, peer, RaftError, RaftNode};
+use crate::{RaftError, RaftNode, core::Core, peer};
 
 impl RaftNode {
     /// Sends `member` a `Describe` request, which the member answers at once from memory.

@@ -2,14 +2,14 @@
 
 use std::{
     path::PathBuf,
-    sync::{atomic::Ordering, PoisonError},
+    sync::{PoisonError, atomic::Ordering},
     time::Duration,
 };
 
-use futures::{stream::BoxStream, StreamExt};
+use futures::{StreamExt, stream::BoxStream};
 use keelstone_env::{
-    fault::{self, Point},
     Env,
+    fault::{self, Point},
 };
 use keelstone_mvcc::Command;
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, VoteRequest};
@@ -17,6 +17,7 @@ use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
+    RaftError, RaftNode,
     constants::{MESSAGE_BYTES_MAX, SNAPSHOT_CHUNK_TIME_MAX},
     leader::leadership::{LeaderCheck, Witness},
     log::gate,
@@ -41,7 +42,6 @@ use crate::{
         peers::{CLUSTER_HEADER, MEMBER_HEADER},
     },
     types::{Snapshot, SnapshotMeta, TypeConfig, Vote},
-    RaftError, RaftNode,
 };
 
 /// The service for the listener that members reach: add it to a tonic server.

@@ -4,11 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_etcd_api::ApiError;
-use keelstone_raft::{constants::FEATURE_LEVEL, lock_data_dir, Limits, RaftError, Timing};
+use keelstone_raft::{Limits, RaftError, Timing, constants::FEATURE_LEVEL, lock_data_dir};
 
 use crate::{
     faults::Faults,
-    harness::{eventually, local_get, Cluster, Member},
+    harness::{Cluster, Member, eventually, local_get},
 };
 
 #[test]

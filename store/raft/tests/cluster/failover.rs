@@ -2,8 +2,8 @@
 
 use std::{
     sync::{
-        atomic::{AtomicBool, Ordering},
         Arc,
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -14,7 +14,7 @@ use keelstone_mvcc::Op;
 use keelstone_raft::{Limits, MemberChange, RaftError, Timing};
 use tokio::{task::JoinHandle, time::Instant};
 
-use crate::harness::{eventually, pause, Cluster, Member};
+use crate::harness::{Cluster, Member, eventually, pause};
 
 /// With this election time-out the timers need 3.3 s for an election, and silence counts after 6.6 s.
 const SLOW_ELECTION: Duration = Duration::from_secs(4);

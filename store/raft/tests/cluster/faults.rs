@@ -9,7 +9,7 @@ use std::{
     pin::Pin,
     rc::Rc,
     sync::{Arc, Mutex, MutexGuard},
-    task::{ready, Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -17,8 +17,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use keelstone_engine::{Batch, Column, Direction, Engine, EngineError, Page, RangeRequest, Snapshot};
 use keelstone_env::{
-    fault::{self, FaultPoints, Point, Sight},
     BoxedIo, DiskFile, FileHooks, Listener, Net,
+    fault::{self, FaultPoints, Point, Sight},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},

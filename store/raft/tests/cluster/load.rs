@@ -2,8 +2,8 @@
 
 use std::{
     sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc, Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -13,7 +13,7 @@ use keelstone_mvcc::Op;
 use keelstone_raft::RaftNode;
 use tokio::task::JoinHandle;
 
-use crate::harness::{eventually, Cluster};
+use crate::harness::{Cluster, eventually};
 
 /// Each puts one new key after the other, through the members in turn.
 pub struct Load {

@@ -13,9 +13,9 @@ mod state;
 
 use std::time::Duration;
 
-use harness::{eventually, local_get, pause, short_log, Cluster};
+use harness::{Cluster, eventually, local_get, pause, short_log};
 use keelstone_env::fault::Point;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_mvcc::{Op, Response};
 use keelstone_raft::{Limits, RaftError};
 

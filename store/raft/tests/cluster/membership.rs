@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use keelstone_env::{fault::Point, Env};
+use keelstone_env::{Env, fault::Point};
 use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::{AuthChange, AuthCommand, Op};
-use keelstone_raft::{discover, DataOwner, Limits, MemberChange, RaftError, Timing};
+use keelstone_raft::{DataOwner, Limits, MemberChange, RaftError, Timing, discover};
 
 use crate::{
-    harness::{eventually, local_get, pause, short_log, Cluster},
+    harness::{Cluster, eventually, local_get, pause, short_log},
     load::Load,
 };
 

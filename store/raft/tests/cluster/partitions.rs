@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use keelstone_raft::{Limits, Timing};
 
-use crate::harness::{eventually, pause, Cluster, Member};
+use crate::harness::{Cluster, Member, eventually, pause};
 
 /// Leaves the leader one of five members and cuts another member off. The three others are a quorum, but only with the
 /// vote of the member that still hears the leader.

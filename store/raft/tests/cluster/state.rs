@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use keelstone_env::fault::Point;
 use keelstone_etcd_api::{
-    pb::{self, alarm_request::AlarmAction},
     ApiError,
+    pb::{self, alarm_request::AlarmAction},
 };
 use keelstone_mvcc::{Command, Entry, Mvcc, Op, Payload};
 use keelstone_raft::{Limits, MemberChange};
 
-use crate::harness::{eventually, local_get, pause, short_log, Cluster};
+use crate::harness::{Cluster, eventually, local_get, pause, short_log};
 
 fn corrupt(id: u64) -> pb::AlarmMember {
     pb::AlarmMember { member_id: id, alarm: pb::AlarmType::Corrupt.into() }

@@ -2,7 +2,7 @@ use keelstone_env::Env;
 use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::{AuthView, Caller};
 
-use super::{passwords::Passwords, tokens::Tokens, Credentials};
+use super::{Credentials, passwords::Passwords, tokens::Tokens};
 use crate::{StoreConfig, StoreError};
 
 /// The means by which this member identifies a caller.

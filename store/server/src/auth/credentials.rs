@@ -1,5 +1,5 @@
 use keelstone_env::GrpcPeer;
-use tonic::{metadata::MetadataMap, Extensions, Request};
+use tonic::{Extensions, Request, metadata::MetadataMap};
 
 /// Metadata that the JSON gateway adds to its calls.
 const GATEWAY_HEADER: &str = "grpcgateway-accept";

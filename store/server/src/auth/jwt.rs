@@ -3,20 +3,20 @@
 
 use std::time::Duration;
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_env::Env;
 use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::Caller;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     jwt_key::JwtKey,
-    token_options::{invalid, TokenOptions},
+    token_options::{TokenOptions, invalid},
 };
 use crate::{
+    StoreError,
     constants::{JWT_TTL, TOKEN_BYTES_MAX},
     flags::duration,
-    StoreError,
 };
 
 const OPTIONS: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];

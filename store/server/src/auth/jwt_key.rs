@@ -1,17 +1,17 @@
 use p256::{
+    SecretKey,
     ecdsa::{
-        signature::{Signer, Verifier},
         Signature as EcSignature, SigningKey, VerifyingKey,
+        signature::{Signer, Verifier},
     },
     pkcs8::DecodePrivateKey,
-    SecretKey,
 };
 use ring::{
     hmac,
     rand::SystemRandom,
     signature::{self, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair, RsaParameters, UnparsedPublicKey},
 };
-use rustls_pki_types::{pem::PemObject, PrivateKeyDer};
+use rustls_pki_types::{PrivateKeyDer, pem::PemObject};
 use x509_parser::{pem::Pem, prelude::FromDer, x509::SubjectPublicKeyInfo};
 
 use super::token_options::invalid;

@@ -7,8 +7,8 @@ use keelstone_etcd_api::ApiError;
 use tokio::sync::Semaphore;
 
 use crate::{
-    constants::{BCRYPT_COST_MAX, BCRYPT_COST_MIN, PASSWORD_HASHES_AT_ONCE_MAX},
     StoreError,
+    constants::{BCRYPT_COST_MAX, BCRYPT_COST_MIN, PASSWORD_HASHES_AT_ONCE_MAX},
 };
 
 /// bcrypt, as etcd: slow on purpose, so that it runs where blocking is allowed, and only a few at one time.

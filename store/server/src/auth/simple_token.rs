@@ -7,13 +7,13 @@ use std::{
     time::Duration,
 };
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_env::Env;
 use keelstone_mvcc::{AuthView, Caller};
 use ring::hmac;
 use tokio::time::Instant;
 
-use crate::constants::{TOKENS_REMEMBERED_MAX, TOKEN_BYTES_MAX};
+use crate::constants::{TOKEN_BYTES_MAX, TOKENS_REMEMBERED_MAX};
 
 const VERSION: u8 = 1;
 const MAC_BYTES: usize = 32;

@@ -7,7 +7,7 @@ use keelstone_mvcc::{AuthView, Caller};
 use super::{
     jwt::JwtTokens,
     simple_token::SimpleTokens,
-    token_options::{invalid, TokenOptions},
+    token_options::{TokenOptions, invalid},
 };
 use crate::StoreError;
 

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use futures::Stream;
 use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::{
-    mvccpb::{event::EventType, Event},
+    ApiError,
+    mvccpb::{Event, event::EventType},
     pb::{self, request_op::Request},
     v3electionpb::{self, LeaderKey, LeaderResponse},
-    ApiError,
 };
 use keelstone_mvcc::{WatchBatch, WatchSpec, Watcher};
 use keelstone_raft::RaftError;

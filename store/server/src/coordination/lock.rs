@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keelstone_env::bug::{self, Bug};
-use keelstone_etcd_api::{pb, v3lockpb, ApiError};
+use keelstone_etcd_api::{ApiError, pb, v3lockpb};
 use keelstone_raft::RaftError;
 
 use super::queue::delete;

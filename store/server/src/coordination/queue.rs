@@ -2,7 +2,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keelstone_etcd_api::{
-    mvccpb::{event::EventType, KeyValue},
+    ApiError,
+    mvccpb::{KeyValue, event::EventType},
     pb::{
         self,
         compare::{CompareTarget, TargetUnion},
@@ -10,7 +11,6 @@ use keelstone_etcd_api::{
         request_op::Request,
         response_op::Response,
     },
-    ApiError,
 };
 use keelstone_mvcc::{WatchBatch, WatchSpec};
 use keelstone_raft::RaftError;

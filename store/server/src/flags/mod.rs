@@ -18,7 +18,7 @@ pub use duration::parse as parse_duration;
 pub use error::FlagsError;
 pub use more::{MoreSettings, SelfSigned};
 pub use read::UNIX_PREFIX;
-pub use settings::{election_timing, LogSettings, Settings, TlsFiles};
+pub use settings::{LogSettings, Settings, TlsFiles, election_timing};
 pub use text::{help, version};
 
 /// The action that a command line, with its environment, asks for.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use super::{error::FlagsError, read::UNIX_PREFIX, settings::Values};
-use crate::{constants::SELF_SIGNED_YEARS_MAX, StoreOptions};
+use crate::{StoreOptions, constants::SELF_SIGNED_YEARS_MAX};
 
 /// What the flags ask for in addition to [`Settings`](super::Settings).
 #[derive(Clone, Debug, Default)]

@@ -7,15 +7,15 @@ use super::{
     duration,
     error::FlagsError,
     more::self_signed,
-    read::{boolean, urls, Url},
+    read::{Url, boolean, urls},
     table::{self, Effect},
 };
 use crate::{
+    InitialMember, StoreConfig, Timing,
     config::MoreListener,
     constants::{BCRYPT_COST, BCRYPT_COST_MAX, BCRYPT_COST_MIN, ELECTION_TIMEOUT_MS_MAX, HEARTBEATS_PER_ELECTION_MIN},
     features,
     upkeep::auto_compaction::AutoCompaction,
-    InitialMember, StoreConfig, Timing,
 };
 
 /// The settings that the flags give together.

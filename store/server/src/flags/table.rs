@@ -103,7 +103,12 @@ const MEMBER: &[Flag] = &[
     used("wal-dir", Text, "", "A separate directory for the write-ahead log, linked from the data directory."),
     used("config-file", Text, "", "A YAML file with all settings; flags and variables are ignored with it."),
     used("heartbeat-interval", Uint, "100", "Time between heartbeats, in milliseconds."),
-    used("election-timeout", Uint, "1000", "Time in milliseconds after which a silent leader is replaced at the latest; 600 if neither this nor the heartbeat is given."),
+    used(
+        "election-timeout",
+        Uint,
+        "1000",
+        "Time in milliseconds after which a silent leader is replaced at the latest; 600 if neither this nor the heartbeat is given.",
+    ),
     used("listen-peer-urls", Urls, "http://localhost:2380", "URLs to listen on for peer traffic."),
     used("listen-client-urls", Urls, "http://localhost:2379", "URLs to listen on for client traffic."),
     used("listen-client-http-urls", Urls, "", "More listeners for clients; each of them serves gRPC and HTTP."),
@@ -112,7 +117,12 @@ const MEMBER: &[Flag] = &[
     used("max-request-bytes", Uint, "1572864", "Maximum size of a request in bytes."),
     used("snapshot-catchup-entries", Uint, "10000", "Entries kept in the log for members that lag."),
     used("watch-progress-notify-interval", Duration, "10m", "Interval of an idle watch's progress notifications."),
-    used("experimental-watch-progress-notify-interval", Duration, "10m", "Older name of --watch-progress-notify-interval."),
+    used(
+        "experimental-watch-progress-notify-interval",
+        Duration,
+        "10m",
+        "Older name of --watch-progress-notify-interval.",
+    ),
     used("auto-compaction-mode", Text, "periodic", "'periodic' or 'revision'."),
     used(
         "auto-compaction-retention",

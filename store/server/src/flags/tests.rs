@@ -107,7 +107,9 @@ fn wrong_command_lines_are_told_in_etcds_words() {
     assert!(refused("--cert-file=a").contains("must both be present"));
     assert!(refused("--listen-client-urls=https://h:1 --advertise-client-urls=https://h:1").contains("TLS key/cert"));
     assert!(usage("--listen-peer-urls=tcp://h:1").contains("URL scheme must be http"));
-    assert!(unformed("--initial-cluster=default=http://other:1").contains("missing from --initial-advertise-peer-urls"));
+    assert!(
+        unformed("--initial-cluster=default=http://other:1").contains("missing from --initial-advertise-peer-urls")
+    );
     assert!(refused("--tls-min-version=TLS1.3 --tls-max-version=TLS1.2").contains("is greater than max version"));
     assert!(refused("--tls-min-version=SSL3").contains("unexpected TLS version"));
 }

@@ -54,7 +54,7 @@ where
                     return match self.status.take() {
                         Some(status) if status.code() != Code::Ok => Err(status),
                         _ => Ok(None),
-                    }
+                    };
                 }
             }
         }

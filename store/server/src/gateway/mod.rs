@@ -15,14 +15,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::StreamExt;
-use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header};
 use http_body_util::{Full, StreamBody};
 use hyper::body::Incoming;
-use tonic::{body::Body, service::Routes, Status};
+use tonic::{Status, body::Body, service::Routes};
 use tower::Service;
 
 use self::{
-    frames::{frame, Frames},
+    frames::{Frames, frame},
     held::HeldJson,
     json::Shape,
     values::Values,

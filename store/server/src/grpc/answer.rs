@@ -7,12 +7,12 @@ use std::{
 };
 
 use bytes::{BufMut, Bytes};
-use http::{header::CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, header::CONTENT_TYPE};
 use hyper::body::{Body as HttpBody, Frame};
 use keelstone_etcd_api::pb;
 use keelstone_mvcc::EncodedRange;
-use prost::{encoding::encode_varint, Message};
-use tonic::{body::Body, Status};
+use prost::{Message, encoding::encode_varint};
+use tonic::{Status, body::Body};
 
 use crate::{
     constants::ANSWER_FRAME_BYTES,

@@ -2,7 +2,7 @@ use std::{pin::Pin, sync::Arc};
 
 use futures::Stream;
 use keelstone_etcd_api::healthpb::{
-    health_check_response::ServingStatus, health_server::Health, HealthCheckRequest, HealthCheckResponse,
+    HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus, health_server::Health,
 };
 use tonic::{Request, Response, Status};
 

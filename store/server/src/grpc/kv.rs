@@ -2,8 +2,8 @@ use std::{pin::Pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
 use keelstone_etcd_api::{
-    pb::{self, kv_server::Kv},
     ApiError,
+    pb::{self, kv_server::Kv},
 };
 use keelstone_mvcc::EncodedRange;
 use tonic::{Request, Response, Status};

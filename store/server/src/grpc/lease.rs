@@ -2,8 +2,8 @@ use std::{pin::Pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
 use keelstone_etcd_api::{
-    pb::{self, lease_server::Lease},
     ApiError,
+    pb::{self, lease_server::Lease},
 };
 use tonic::{Code, Request, Response, Status, Streaming};
 

@@ -14,6 +14,7 @@ mod watch;
 use std::{future::Future, sync::Arc, time::Duration};
 
 use keelstone_etcd_api::{
+    ApiError,
     healthpb::health_server::HealthServer,
     pb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer, lease_server::LeaseServer,
@@ -21,10 +22,9 @@ use keelstone_etcd_api::{
     },
     v3electionpb::election_server::ElectionServer,
     v3lockpb::lock_server::LockServer,
-    ApiError,
 };
 use keelstone_raft::RaftError;
-use tonic::{service::Routes, Code, Response, Status};
+use tonic::{Code, Response, Status, service::Routes};
 
 pub(crate) use unary::direct_method;
 

@@ -5,15 +5,15 @@
 //! trailers is the response; a large range is several frames. All other calls go through tonic.
 
 use bytes::{Buf, Bytes, BytesMut};
-use http::{request::Parts, Response};
+use http::{Response, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::{Body as HttpBody, Incoming};
 use prost::Message;
-use tonic::{body::Body, metadata::MetadataMap, Request, Status};
+use tonic::{Request, Status, body::Body, metadata::MetadataMap};
 
 use super::{
-    answer::{self, PREFIX_BYTES},
     Services,
+    answer::{self, PREFIX_BYTES},
 };
 use crate::{constants::GRPC_OVERHEAD_BYTES, listeners::method::Method};
 

@@ -3,22 +3,22 @@ use std::{convert::Infallible, sync::Arc};
 use bytes::Bytes;
 use futures::StreamExt;
 use http::{
-    header::{self, CONTENT_TYPE},
     Request, Response,
+    header::{self, CONTENT_TYPE},
 };
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::{rt::TokioTimer, server::conn::auto};
-use keelstone_env::{incoming, Calls, GrpcPeer, GrpcStream, Listener, TlsAcceptor};
+use keelstone_env::{Calls, GrpcPeer, GrpcStream, Listener, TlsAcceptor, incoming};
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
-use tonic::{body::Body, service::Routes, transport::server::Connected, Code, Status};
+use tonic::{Code, Status, body::Body, service::Routes, transport::server::Connected};
 use tower::Service;
 
 use crate::{
     constants::*,
     gateway::Gateway,
-    grpc::{direct_method, Services},
+    grpc::{Services, direct_method},
     listeners::{connection, http::answer},
     member::Member,
 };

@@ -3,7 +3,7 @@ use std::{convert::Infallible, time::Duration};
 use http::{Request, Response};
 use hyper::{body::Incoming, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto};
-use keelstone_env::{one_task, Calls, GrpcStream};
+use keelstone_env::{Calls, GrpcStream, one_task};
 use keelstone_http2::AnyAuthority;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;

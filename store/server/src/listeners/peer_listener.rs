@@ -2,11 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{pin_mut, StreamExt};
+use futures::{StreamExt, pin_mut};
 use http::Request;
 use hyper::body::Incoming;
 use hyper_util::{rt::TokioTimer, server::conn::auto};
-use keelstone_env::{incoming, Calls, Env, GrpcStream, Listener, TlsAcceptor};
+use keelstone_env::{Calls, Env, GrpcStream, Listener, TlsAcceptor, incoming};
 use keelstone_raft::RaftNode;
 use tokio::task::JoinHandle;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};

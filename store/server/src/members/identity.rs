@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use keelstone_env::{
-    bug::{self, Bug},
     ClientTls, Env,
+    bug::{self, Bug},
 };
-use keelstone_raft::{discover, has_log, DataOwner, MemberInfo, RaftError};
+use keelstone_raft::{DataOwner, MemberInfo, RaftError, discover, has_log};
 use sha2::{Digest, Sha256};
 
-use crate::{constants::JOIN_TIME_MAX, StoreConfig, StoreError};
+use crate::{StoreConfig, StoreError, constants::JOIN_TIME_MAX};
 
 /// A member's identity, and the members that it starts with.
 pub(crate) struct Identity {

@@ -1,15 +1,15 @@
-use keelstone_env::{channel, ChannelOptions, ClientTls, Env};
+use keelstone_env::{ChannelOptions, ClientTls, Env, channel};
 use keelstone_etcd_api::pb::{self, cluster_client::ClusterClient};
 use tonic::{
-    metadata::{Ascii, MetadataValue},
-    service::{interceptor::InterceptedService, Interceptor},
-    transport::Channel,
     Code, Request, Status,
+    metadata::{Ascii, MetadataValue},
+    service::{Interceptor, interceptor::InterceptedService},
+    transport::Channel,
 };
 
 use crate::{
-    members::{identity::host_port, reconfig_check::STRICT_CHECK_HEADER},
     StoreError,
+    members::{identity::host_port, reconfig_check::STRICT_CHECK_HEADER},
 };
 
 type Client = ClusterClient<InterceptedService<Channel, WithToken>>;

@@ -1,7 +1,7 @@
 //! Samples the links, the disk and the followers, so that operators learn what is slow before it costs writes.
 
 use std::{
-    sync::{atomic::Ordering::Relaxed, Arc},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 

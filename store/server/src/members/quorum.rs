@@ -3,7 +3,7 @@
 use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
 use keelstone_raft::Timing;
-use tokio::time::{timeout_at, Instant};
+use tokio::time::{Instant, timeout_at};
 
 use crate::{
     constants::{LEADERLESS_ELECTIONS_MAX, QUORUM_RETRY_PAUSE, REQUEST_GRACE},

@@ -7,9 +7,9 @@ use std::{
 };
 
 use keelstone_backup::{
-    archive::MvccSource,
-    etcd::{save, About},
     BackupError,
+    archive::MvccSource,
+    etcd::{About, save},
 };
 use keelstone_env::Env;
 use keelstone_mvcc::Mvcc;

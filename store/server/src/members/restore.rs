@@ -4,26 +4,27 @@ use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
 use keelstone_backup::{
-    archive::{self, format_time, Folder, Lineage, Plan, Survey, Target},
+    BackupError, Contents,
+    archive::{self, Folder, Lineage, Plan, Survey, Target, format_time},
     constants::EPOCH_REVISIONS,
     etcd::{self, Epoch, EtcdFile, ImportPlace},
-    BackupError, Contents,
 };
 use keelstone_engine::Engine;
 use keelstone_env::{
-    bug::{self, Bug, LifecycleBug},
     Env,
+    bug::{self, Bug, LifecycleBug},
 };
 use keelstone_mvcc::{Applied, Mvcc, MvccOptions};
 use keelstone_raft::{
+    DataOwner, RaftError,
     model::trace::{Event, Process},
-    seed_log_above, DataOwner, RaftError,
+    seed_log_above,
 };
 
 use crate::{
+    StoreConfig, StoreError,
     constants::{CLOCK_BEHIND_MS_MAX, CLOCK_UNIX_MS_MIN, RESTORE_REVISIONS_MIN, START_REVISION_MAX},
     members::identity,
-    StoreConfig, StoreError,
 };
 
 /// A restore that is planned. Nothing is changed before [`Restore::run`].

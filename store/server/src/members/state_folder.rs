@@ -2,11 +2,11 @@ use std::path::{Path, PathBuf};
 
 use keelstone_engine::EngineError;
 use keelstone_env::{
-    fault::{self, Sight},
     Env,
+    fault::{self, Sight},
 };
 use keelstone_mvcc::MvccError;
-use keelstone_raft::{lock_data_dir, DamageNote, DataOwner, RaftError};
+use keelstone_raft::{DamageNote, DataOwner, RaftError, lock_data_dir};
 
 use crate::{StoreConfig, StoreError};
 

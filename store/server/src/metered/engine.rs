@@ -1,4 +1,4 @@
-use std::sync::{atomic::Ordering::Relaxed, Arc};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 use keelstone_engine::{Batch, Column, Engine, EngineError, Page, RangeRequest, Snapshot};

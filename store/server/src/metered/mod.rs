@@ -6,7 +6,7 @@ mod engine;
 mod links;
 mod net;
 
-use std::sync::{atomic::AtomicU64, Arc};
+use std::sync::{Arc, atomic::AtomicU64};
 
 use keelstone_metrics::Histogram;
 

@@ -2,7 +2,7 @@ use std::{
     io,
     path::Path,
     pin::Pin,
-    sync::{atomic::Ordering::Relaxed, Arc},
+    sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll},
 };
 

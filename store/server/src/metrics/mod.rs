@@ -4,8 +4,8 @@ pub(crate) mod scrape;
 
 use std::{
     sync::{
-        atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
         Arc,
+        atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };

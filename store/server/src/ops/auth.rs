@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_mvcc::{AuthChange, AuthCommand, AuthEnable, Caller, Op};
 use keelstone_raft::RaftError;
 

@@ -1,4 +1,4 @@
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_raft::{MemberChange, MemberChanged, RaftError, RaftStatus};
 
 use crate::{

@@ -4,8 +4,8 @@ use keelstone_env::{
     bug::{self, Bug},
     fault::{self, Point},
 };
-use keelstone_etcd_api::{pb, ApiError};
-use keelstone_mvcc::{check, txn_writes, Caller, EncodedRange, Mvcc, Op, Reads, Response};
+use keelstone_etcd_api::{ApiError, pb};
+use keelstone_mvcc::{Caller, EncodedRange, Mvcc, Op, Reads, Response, check, txn_writes};
 use keelstone_raft::RaftError;
 use prost::Message;
 
@@ -101,11 +101,7 @@ impl Member {
             let message = read(&mvcc, &mut |bytes| permit.grow(bytes))?;
             Ok(Held { message, permit })
         };
-        if is_long {
-            self.env.offload(read).await
-        } else {
-            read()
-        }
+        if is_long { self.env.offload(read).await } else { read() }
     }
 
     pub async fn put(

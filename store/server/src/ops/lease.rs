@@ -1,7 +1,7 @@
-use std::sync::{atomic::Ordering::Relaxed, Arc};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use keelstone_etcd_api::pb;
-use keelstone_mvcc::{check, Op, Response};
+use keelstone_mvcc::{Op, Response, check};
 use keelstone_raft::RaftError;
 
 use super::kv::unexpected;

@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_mvcc::{Op, Response};
 use keelstone_raft::RaftError;
 

@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use futures::Stream;
 use keelstone_env::fault::{self, Point};
-use keelstone_etcd_api::{pb, ApiError};
-use keelstone_mvcc::{check, RangeChunks};
+use keelstone_etcd_api::{ApiError, pb};
+use keelstone_mvcc::{RangeChunks, check};
 use keelstone_raft::RaftError;
 use prost::Message;
 

@@ -2,11 +2,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keelstone_backup::{
+    BackupError,
     constants::SNAPSHOT_CHUNK_BYTES,
     etcd::{About, EtcdSnapshot},
-    BackupError,
 };
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::{

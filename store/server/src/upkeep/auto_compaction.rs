@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_raft::RaftError;
 use tokio::time::Instant;
 

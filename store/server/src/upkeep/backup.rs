@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use keelstone_backup::{
+    BackupError,
     archive::{Folder, MvccSource, Progress, Recorder, RecorderOptions, Source, SourceError, WatchPart},
     etcd::About,
-    BackupError,
 };
 use keelstone_mvcc::{AuthContent, AuthStatus};
 use keelstone_raft::RaftNode;

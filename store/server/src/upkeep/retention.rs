@@ -4,12 +4,12 @@
 use std::{sync::Arc, time::Duration};
 
 use keelstone_env::bug::{self, Bug};
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_mvcc::{Moment, MvccError, Op};
 use keelstone_raft::RaftError;
 
 use crate::{
-    constants::{MOMENTS_PER_RETENTION, MOMENT_INTERVAL_MAX, MOMENT_INTERVAL_MIN},
+    constants::{MOMENT_INTERVAL_MAX, MOMENT_INTERVAL_MIN, MOMENTS_PER_RETENTION},
     member::Member,
 };
 

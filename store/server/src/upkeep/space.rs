@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keelstone_env::bug::{self, Bug};
-use keelstone_etcd_api::pb::{self, alarm_request::AlarmAction, AlarmType};
+use keelstone_etcd_api::pb::{self, AlarmType, alarm_request::AlarmAction};
 use keelstone_mvcc::Op;
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use keelstone_etcd_api::pb;
 use keelstone_mvcc::constants::WATCH_BATCH_BYTES_MAX;
 use prost::Message;
-use tokio::sync::{mpsc, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::constants::{WATCH_QUEUED_BYTES_MAX, WATCH_RESPONSES_QUEUED_MAX};
 

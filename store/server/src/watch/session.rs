@@ -7,21 +7,21 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use keelstone_env::fault::{self, Point};
 use keelstone_etcd_api::{
-    pb::{self, watch_create_request::FilterType, watch_request::RequestUnion},
     ApiError,
+    pb::{self, watch_create_request::FilterType, watch_request::RequestUnion},
 };
 use keelstone_mvcc::WatchSpec;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
-    access::{reason, WatchAccess},
+    access::{WatchAccess, reason},
     queue::{Queue, Queued, Room},
     task::{Control, Report, WatchTask},
     tasks::{Counted, Tasks},
 };
 use crate::{
     auth::Credentials,
-    constants::{WATCHES_PER_STREAM_MAX, WATCH_RESPONSES_QUEUED_MAX},
+    constants::{WATCH_RESPONSES_QUEUED_MAX, WATCHES_PER_STREAM_MAX},
     member::Member,
     members::quorum::leader_lost,
 };

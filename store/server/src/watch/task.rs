@@ -1,5 +1,5 @@
 use std::{
-    sync::{atomic::Ordering::Relaxed, Arc},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -7,16 +7,16 @@ use keelstone_env::{
     bug::{self, Bug},
     fault::{self, Point},
 };
-use keelstone_etcd_api::{mvccpb, pb, ApiError};
+use keelstone_etcd_api::{ApiError, mvccpb, pb};
 use keelstone_mvcc::{MvccError, WatchBatch, Watcher};
 use tokio::{
-    sync::{mpsc, Notify},
-    time::{interval_at, Instant, Interval, MissedTickBehavior},
+    sync::{Notify, mpsc},
+    time::{Instant, Interval, MissedTickBehavior, interval_at},
 };
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    access::{reason, WatchAccess},
+    access::{WatchAccess, reason},
     fragment::split,
     queue::{Queue, Room},
     tasks::Counted,

@@ -1,8 +1,8 @@
 use std::{
     future::Future,
     sync::{
-        atomic::{AtomicI64, Ordering::Relaxed},
         Arc,
+        atomic::{AtomicI64, Ordering::Relaxed},
     },
 };
 

@@ -2,20 +2,19 @@
 
 use std::time::Duration;
 
-use keelstone_env::{channel, ChannelOptions, ClientTls, Env};
+use keelstone_env::{ChannelOptions, ClientTls, Env, channel};
 use keelstone_etcd_api::{
-    authpb,
+    ApiError, authpb,
     pb::{
         self, auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
         maintenance_client::MaintenanceClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
-    ApiError,
 };
 use keelstone_store_server::StoreConfig;
 use tokio::sync::mpsc;
-use tonic::{transport::Channel, Request, Status, Streaming};
+use tonic::{Request, Status, Streaming, transport::Channel};
 
-use crate::common::{get, put, Cluster};
+use crate::common::{Cluster, get, put};
 
 /// Time that a watch has to say what it must say.
 const WATCH_MS_MAX: u64 = 10_000;

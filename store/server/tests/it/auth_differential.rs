@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
     authpb,
     pb::{
@@ -11,12 +11,12 @@ use keelstone_etcd_api::{
         maintenance_client::MaintenanceClient, request_op::Request as OpRequest,
     },
 };
-use tonic::{transport::Channel, Request, Response, Status};
+use tonic::{Request, Response, Status, transport::Channel};
 
 use crate::{
-    common::{put, Cluster},
+    common::{Cluster, put},
     etcd::Etcd,
-    requests::{delete, Numbers},
+    requests::{Numbers, delete},
 };
 
 const RANDOM_STEPS: usize = 700;

@@ -1,22 +1,22 @@
 //! Members lost and found: nothing acknowledged is lost, nothing hangs.
 
 use std::{
-    sync::{mpsc, Arc, Mutex},
+    sync::{Arc, Mutex, mpsc},
     time::Duration,
 };
 
 use futures::StreamExt;
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
-    pb::{self, kv_client::KvClient, maintenance_client::MaintenanceClient},
     ApiError,
+    pb::{self, kv_client::KvClient, maintenance_client::MaintenanceClient},
 };
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions, KvError};
 use keelstone_store_server::constants::{REQUEST_GRACE, REQUEST_MS_MAX};
 
 use crate::{
     auth::refused,
-    common::{dial, get, put, Cluster},
+    common::{Cluster, dial, get, put},
     requests::all,
 };
 

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
-    pb::{self, kv_client::KvClient, lease_client::LeaseClient, request_op::Request},
     ApiError,
+    pb::{self, kv_client::KvClient, lease_client::LeaseClient, request_op::Request},
 };
 use keelstone_store_client::KvError;
 use keelstone_store_server::constants::{WATCH_QUEUED_BYTES_MAX, WRITE_READS_BYTES_MAX};
 use tokio::time::Instant;
 
 use crate::{
-    common::{get, put, Cluster},
+    common::{Cluster, get, put},
     http_and_tls::fetch,
     requests::{all, delete},
 };

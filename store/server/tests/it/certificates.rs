@@ -2,15 +2,15 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use keelstone_env::{ClientTls, Env, ServerTls, TlsFiles, TLS_FILES_INTERVAL};
+use keelstone_env::{ClientTls, Env, ServerTls, TLS_FILES_INTERVAL, TlsFiles};
 use keelstone_etcd_api::ApiError;
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions, KvError};
 use keelstone_store_server::{PeerTls, StoreConfig};
 use tempfile::TempDir;
 
 use crate::{
-    auth::{quick, secure_over, User},
-    common::{get, put, Cluster},
+    auth::{User, quick, secure_over},
+    common::{Cluster, get, put},
     web::post_over_tls,
 };
 

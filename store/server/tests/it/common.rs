@@ -5,7 +5,7 @@ pub use crate::etcd;
 use std::{sync::Arc, time::Duration};
 
 use keelstone_engine::{MemEngine, MemOptions};
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::pb;
 use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreOptions, StoreServer};
 use tempfile::TempDir;

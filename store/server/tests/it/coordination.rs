@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
+    ApiError,
     pb::{self, kv_client::KvClient, lease_client::LeaseClient},
     v3electionpb::{self, election_client::ElectionClient},
     v3lockpb::{self, lock_client::LockClient},
-    ApiError,
 };
 use tonic::transport::Channel;
 
 use crate::{
     auth::refused,
-    common::{get, Cluster},
+    common::{Cluster, get},
 };
 
 /// Time that a caller has to get its turn.

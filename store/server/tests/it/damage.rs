@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
-    healthpb::{health_check_response::ServingStatus, health_client::HealthClient, HealthCheckRequest},
-    pb::{self, kv_client::KvClient, maintenance_client::MaintenanceClient},
     ApiError,
+    healthpb::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient},
+    pb::{self, kv_client::KvClient, maintenance_client::MaintenanceClient},
 };
 use keelstone_mvcc::{Command, Entry, Op, Payload};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use keelstone_store_server::RunningStore;
-use tonic::{transport::Channel, Code};
+use tonic::{Code, transport::Channel};
 
-use crate::common::{get, put, Cluster};
+use crate::common::{Cluster, get, put};
 
 /// Time in which a difference must be found, and repaired.
 const REPAIR_S_MAX: u64 = 30;

@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
-use crate::common::{get, put, Cluster};
+use crate::common::{Cluster, get, put};
 
 /// The answer to a call: the code, and the message without its prefix.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::common::{etcd, Cluster};
+use crate::common::{Cluster, etcd};
 
 struct Etcdctl {
     binary: PathBuf,

@@ -16,8 +16,8 @@ use keelstone_env::Env;
 use tempfile::TempDir;
 
 use crate::common::{
-    etcd::{self, Etcd},
     Cluster,
+    etcd::{self, Etcd},
 };
 
 /// How long a command may take to say what it must.

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::{
     auth::{quick, secure},
-    common::{etcd, Cluster},
-    web::{post, request, Answer},
+    common::{Cluster, etcd},
+    web::{Answer, post, request},
 };
 
 /// Path, body, and how many lines of a streamed answer are read.

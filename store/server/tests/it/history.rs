@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use keelstone_etcd_api::pb::{self, kv_client::KvClient, maintenance_client::MaintenanceClient};
-use tonic::{transport::Channel, Code};
+use tonic::{Code, transport::Channel};
 
 use crate::{common::*, requests::all};
 

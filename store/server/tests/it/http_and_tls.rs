@@ -9,7 +9,7 @@ use keelstone_env::{ClientTls, Env, ServerTls};
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
 use keelstone_store_server::{PeerTls, StoreConfig};
 
-use crate::common::{get, put, Cluster};
+use crate::common::{Cluster, get, put};
 
 /// Status and body of a GET.
 pub async fn fetch(address: &str, path: &str) -> (u16, String) {

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use keelstone_env::Env;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions, KvError, User as Login};
 use keelstone_store_server::StoreConfig;
 use tempfile::TempDir;
 
 use crate::{
-    auth::{quick, secure, User},
-    common::{get, put, Cluster},
+    auth::{User, quick, secure},
+    common::{Cluster, get, put},
     etcd::Etcd,
 };
 

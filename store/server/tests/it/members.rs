@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::Env;
 use keelstone_etcd_api::{
-    pb::{self, cluster_client::ClusterClient, kv_client::KvClient, maintenance_client::MaintenanceClient},
     ApiError,
+    pb::{self, cluster_client::ClusterClient, kv_client::KvClient, maintenance_client::MaintenanceClient},
 };
 use keelstone_raft::constants::AUTOPILOT_INTERVAL;
 use keelstone_store_server::{
@@ -14,7 +14,7 @@ use keelstone_store_server::{
 };
 use tonic::Status;
 
-use crate::common::{dial, etcd, get, put, Cluster};
+use crate::common::{Cluster, dial, etcd, get, put};
 
 fn error<T: std::fmt::Debug>(result: Result<T, Status>) -> ApiError {
     let status = result.unwrap_err();

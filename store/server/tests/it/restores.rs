@@ -6,7 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use keelstone_backup::archive::{read_progress, Folder, Lineage, RecorderOptions, Target};
+use keelstone_backup::archive::{Folder, Lineage, RecorderOptions, Target, read_progress};
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{Env, WallClock};
 use keelstone_etcd_api::pb;

@@ -9,21 +9,20 @@ use std::{
 };
 
 use keelstone_backup::{
-    archive::{plan, read_progress, restore, Folder, GrpcSource, GrpcSourceOptions, RecorderOptions, Target},
-    etcd::{status, Epoch, EtcdFile, ImportPlace},
     BackupError,
+    archive::{Folder, GrpcSource, GrpcSourceOptions, RecorderOptions, Target, plan, read_progress, restore},
+    etcd::{Epoch, EtcdFile, ImportPlace, status},
 };
 use keelstone_env::Env;
 use keelstone_etcd_api::{
-    mvccpb,
+    ApiError, mvccpb,
     pb::{self, maintenance_client::MaintenanceClient},
-    ApiError,
 };
 use keelstone_mvcc::{Applied, Mvcc};
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions, KvError};
 use tempfile::TempDir;
 
-use crate::common::{etcd, put, Cluster};
+use crate::common::{Cluster, etcd, put};
 
 /// The folder of etcd's programs.
 struct Tools(PathBuf);
@@ -231,9 +230,9 @@ async fn messages_are_cut_as_etcd_cuts_them() {
 async fn restored_cluster(
     members: usize,
     fill: impl Fn(&keelstone_mvcc::Mvcc, keelstone_mvcc::Applied) -> Result<i64, keelstone_backup::BackupError>
-        + Clone
-        + Send
-        + 'static,
+    + Clone
+    + Send
+    + 'static,
 ) -> Cluster {
     Cluster::start_restored(members, move |env, config, engine| {
         let fill = fill.clone();

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
-    pb::{self, watch_client::WatchClient, watch_request::RequestUnion},
     ApiError,
+    pb::{self, watch_client::WatchClient, watch_request::RequestUnion},
 };
 use keelstone_store_client::EtcdKv;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-use crate::common::{get, put, Cluster};
+use crate::common::{Cluster, get, put};
 
 /// One stream with its requests.
 struct Stream {

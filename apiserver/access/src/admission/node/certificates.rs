@@ -1,6 +1,6 @@
 //! Certificates: a node asks for its own certificates and for the certificates of its pods.
 
-use base64::{prelude::BASE64_STANDARD, Engine};
+use base64::{Engine, prelude::BASE64_STANDARD};
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_pki::Request;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use keelstone_machinery::{meta, status::ApiResult};
 
-use super::{same, Operation, Write};
+use super::{Operation, Write, same};
 
 /// Labels below Kubernetes' own prefixes that a node may set.
 const OWN_LABELS: [&str; 11] = [

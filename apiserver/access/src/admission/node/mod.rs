@@ -18,7 +18,7 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{Operation, Request};
-use crate::{authz::Authorizer, Attributes, Listed, Lister};
+use crate::{Attributes, Listed, Lister, authz::Authorizer};
 
 pub(super) use taint::add_not_ready_taint;
 

@@ -3,7 +3,7 @@
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::Value;
 
-use super::{same, Operation, Write};
+use super::{Operation, Write, same};
 use crate::authz::node::references::{self, items, text};
 
 /// Types of volumes that refer to nothing in the API.

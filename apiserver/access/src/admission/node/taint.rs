@@ -1,6 +1,6 @@
 //! TaintNodesByCondition.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const NOT_READY: &str = "node.kubernetes.io/not-ready";
 

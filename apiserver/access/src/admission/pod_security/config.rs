@@ -99,11 +99,7 @@ fn standard(mode: &str, level: &str, version: &str, causes: &mut Causes) -> Stan
 }
 
 fn user_name(name: &str) -> Vec<String> {
-    if name.is_empty() {
-        vec!["username must not be empty".to_owned()]
-    } else {
-        Vec::new()
-    }
+    if name.is_empty() { vec!["username must not be empty".to_owned()] } else { Vec::new() }
 }
 
 fn check_list(kind: &str, list: &[String], wrong: fn(&str) -> Vec<String>, causes: &mut Causes) {

@@ -8,10 +8,10 @@ use std::{
 use keelstone_env::Env;
 use keelstone_machinery::meta;
 
-use super::{checks, level::Standard, pod::Pod, PodSecurityConfig};
+use super::{PodSecurityConfig, checks, level::Standard, pod::Pod};
 use crate::{
-    constants::{EXISTING_PODS_AT_ONCE, EXISTING_PODS_MAX, EXISTING_PODS_MS_MAX},
     Listed,
+    constants::{EXISTING_PODS_AT_ONCE, EXISTING_PODS_MAX, EXISTING_PODS_MS_MAX},
 };
 
 /// The pods that break the same rules.

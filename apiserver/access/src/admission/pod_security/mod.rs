@@ -25,7 +25,7 @@ pub use level::{Level, Standard, Version};
 use pod::Pod;
 pub use policy::Policy;
 
-use super::{namespace, Notes, Operation, Request};
+use super::{Notes, Operation, Request, namespace};
 use crate::Lister;
 
 /// Subresources of pods that change nothing of what is checked. All others count as changes, also subresources that

@@ -82,11 +82,7 @@ pub fn text(value: &Value) -> &str {
 
 /// `singular`, or the plural for any other count than one.
 pub fn counted<'a>(singular: &'a str, plural: &'a str, count: usize) -> &'a str {
-    if count == 1 {
-        singular
-    } else {
-        plural
-    }
+    if count == 1 { singular } else { plural }
 }
 
 /// `"a", "b"`.

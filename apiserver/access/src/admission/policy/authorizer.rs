@@ -1,7 +1,7 @@
 use keelstone_cel::{Authorizer, Decision, Question, Target};
 use keelstone_machinery::selector::{FieldSelector, LabelSelector};
 
-use crate::{authz::Authorize, user::ALL_AUTHENTICATED, Attributes, User};
+use crate::{Attributes, User, authz::Authorize, user::ALL_AUTHENTICATED};
 
 /// Answers what expressions ask about the rights of a request's user, or of service accounts.
 pub struct PolicyAuthorizer<'a> {

@@ -7,8 +7,8 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use super::{Policies, GROUP, NULL};
-use crate::{admission::Request, Attributes};
+use super::{GROUP, NULL, Policies};
+use crate::{Attributes, admission::Request};
 
 const ANY: &str = "*";
 

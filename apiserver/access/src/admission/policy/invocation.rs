@@ -6,14 +6,13 @@ use keelstone_cel::policy::Policy;
 use keelstone_machinery::{meta, selector::LabelSelector, status::ApiStatus};
 use serde_json::Value;
 
-use super::{params, Policies, GROUP};
+use super::{GROUP, Policies, params};
 use crate::{
-    admission::{
-        matching,
-        versions::{Version, Versions},
-        Request,
-    },
     Listed, Lister,
+    admission::{
+        Request, matching,
+        versions::{Version, Versions},
+    },
 };
 
 /// A policy that is to be evaluated.

@@ -16,13 +16,12 @@ use keelstone_machinery::status::ApiResult;
 use serde_json::Value;
 
 use super::{
-    namespace,
+    Request, namespace,
     versions::{Version, Versions},
-    Request,
 };
 use crate::{
-    authz::{Authorizer, Rbac, Rights},
     Listed, Lister,
+    authz::{Authorizer, Rbac, Rights},
 };
 pub use authorizer::PolicyAuthorizer;
 use invocation::Invocation;

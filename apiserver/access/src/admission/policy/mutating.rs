@@ -12,12 +12,12 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{
-    invocation::{fails, Fault},
-    validating::add_cause,
     Policies, View,
+    invocation::{Fault, fails},
+    validating::add_cause,
 };
 use crate::{
-    admission::{versions::Versions, Request, Rounds},
+    admission::{Request, Rounds, versions::Versions},
     authz::Rights,
 };
 
@@ -101,11 +101,7 @@ impl Policies {
             rounds.changed();
         }
         rounds.end(Some(object));
-        if faults.is_empty() {
-            Ok(changed)
-        } else {
-            Err(refusal(request, &faults))
-        }
+        if faults.is_empty() { Ok(changed) } else { Err(refusal(request, &faults)) }
     }
 }
 
@@ -119,11 +115,7 @@ fn patched(object: &Value, patch: Patch, schema: &Schema) -> Result<Value, Strin
             let causes = error.details.as_ref().map_or(&[][..], |details| details.causes.as_slice());
             let why = causes.first().map_or(error.message.as_str(), |cause| cause.message.as_str());
             // A test that fails says that there is nothing to do.
-            if why.ends_with("test failed") {
-                Ok(object.clone())
-            } else {
-                Err(format!("JSON Patch: {why}"))
-            }
+            if why.ends_with("test failed") { Ok(object.clone()) } else { Err(format!("JSON Patch: {why}")) }
         }),
     }
 }

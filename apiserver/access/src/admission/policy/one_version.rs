@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::Policies;
 use crate::admission::{
-    versions::{Version, Versions},
     Notes, Request, Rounds,
+    versions::{Version, Versions},
 };
 
 /// The form of an object's kind, as the policies that change the object need it.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keelstone_machinery::{
-    gvk::{parse_api_version, GroupVersionKind},
+    gvk::{GroupVersionKind, parse_api_version},
     selector::LabelSelector,
 };
 use serde_json::Value;

@@ -1,18 +1,18 @@
-use std::collections::{btree_map::Entry, BTreeMap};
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use keelstone_cel::policy::{Subject, ValidationResult};
 use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus, Cause},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    invocation::{fails, Fault, Invocation},
     Policies, View,
+    invocation::{Fault, Invocation, fails},
 };
 use crate::{
-    admission::{versions::Versions, Notes, Request},
+    admission::{Notes, Request, versions::Versions},
     authz::Rights,
     constants::{AUDIT_FAILURES_MAX, AUDIT_VALUE_BYTES_MAX},
 };

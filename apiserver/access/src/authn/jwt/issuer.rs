@@ -7,13 +7,13 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::{
-    config::{AuthenticationConfig, IssuerConfig},
-    keys::{said_issuer, Keys},
     Anonymous,
+    config::{AuthenticationConfig, IssuerConfig},
+    keys::{Keys, said_issuer},
 };
 use crate::{
-    constants::{JWT_KEYS_S_MAX, JWT_KEYS_S_MIN, JWT_NOT_BEFORE_LEEWAY_S},
     User,
+    constants::{JWT_KEYS_S_MAX, JWT_KEYS_S_MIN, JWT_NOT_BEFORE_LEEWAY_S},
 };
 
 /// Fetches what issuers publish.

@@ -1,6 +1,6 @@
 //! The signatures of tokens.
 
-use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use keelstone_machinery::codec;
 use serde_json::Value;
 

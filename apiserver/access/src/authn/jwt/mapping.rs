@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::config::{ClaimMappings, ClaimRule, Mapped, UserRule};
 use crate::{
-    user::{ALL_AUTHENTICATED, CREDENTIAL_ID},
     User,
+    user::{ALL_AUTHENTICATED, CREDENTIAL_ID},
 };
 
 /// How claims become a user, and which of them are refused.

@@ -1,6 +1,6 @@
 //! The permissions of a node, as one table. Admission (NodeRestriction) narrows a node's writes.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::Attributes;
 

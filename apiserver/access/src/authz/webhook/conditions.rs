@@ -56,11 +56,7 @@ impl MatchConditions {
                 }
             }
         }
-        if errors.is_empty() {
-            Ok(true)
-        } else {
-            Err(errors.join(", "))
-        }
+        if errors.is_empty() { Ok(true) } else { Err(errors.join(", ")) }
     }
 }
 
@@ -96,7 +92,7 @@ fn request_type() -> Type {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{authz::webhook::question::seen, Attributes, User};
+    use crate::{Attributes, User, authz::webhook::question::seen};
 
     fn holds(expressions: &[&str], asked: &Attributes) -> Result<bool, String> {
         let mut causes = Causes::new();

@@ -6,15 +6,15 @@ mod question;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use keelstone_env::Env;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 pub use conditions::MatchConditions;
 
-use super::{config::WebhookConfig, Decision};
+use super::{Decision, config::WebhookConfig};
 use crate::{
-    constants::KEPT_QUESTION_BYTES_MAX,
-    reviewer::{review, Kept, Reviewer},
     Attributes,
+    constants::KEPT_QUESTION_BYTES_MAX,
+    reviewer::{Kept, Reviewer, review},
 };
 
 /// A webhook that decides on requests.

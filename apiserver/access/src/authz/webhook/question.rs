@@ -1,7 +1,7 @@
 //! A request in the form in which webhooks are asked: the `spec` of a SubjectAccessReview.
 
 use keelstone_machinery::selector::{FieldOperator, Operator};
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::{Attributes, User};
 

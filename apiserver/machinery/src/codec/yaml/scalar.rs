@@ -1,7 +1,7 @@
 //! The values of YAML 1.1 scalars, except for numbers in base 60.
 
-use base64::engine::general_purpose::STANDARD;
 use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use crate::codec::yaml_fraction;

@@ -131,7 +131,7 @@ fn pod_term(term: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::errors;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn affinity(kind: &str, rule: &str, value: Value) -> Vec<String> {
         errors(|s| {
@@ -159,10 +159,10 @@ mod tests {
     #[test]
     fn pods() {
         let required = |term: Value| affinity("podAntiAffinity", super::REQUIRED, json!([term]));
-        assert!(required(
-            json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"a": "b"}}})
-        )
-        .is_empty());
+        assert!(
+            required(json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"a": "b"}}}))
+                .is_empty()
+        );
         let path = "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey";
         assert_eq!(required(json!({}))[0], format!("{path}: Required value: can not be empty"));
     }

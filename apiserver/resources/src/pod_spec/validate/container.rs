@@ -197,7 +197,7 @@ fn check_restart_rules(container: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::{container_errors, errors};
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     #[test]
     fn names_and_images() {
@@ -214,7 +214,9 @@ mod tests {
         );
         assert_eq!(
             container_errors("imagePullPolicy", "x".into()),
-            vec!["spec.containers[0].imagePullPolicy: Unsupported value: \"x\": supported values: \"Always\", \"IfNotPresent\", \"Never\""]
+            vec![
+                "spec.containers[0].imagePullPolicy: Unsupported value: \"x\": supported values: \"Always\", \"IfNotPresent\", \"Never\""
+            ]
         );
     }
 
@@ -287,7 +289,9 @@ mod tests {
         });
         assert_eq!(
             never,
-            ["spec.containers[0].resizePolicy: Invalid value: \"RestartContainer\": must be 'NotRequired' when pod `restartPolicy` is 'Never'"]
+            [
+                "spec.containers[0].resizePolicy: Invalid value: \"RestartContainer\": must be 'NotRequired' when pod `restartPolicy` is 'Never'"
+            ]
         );
     }
 
@@ -303,7 +307,9 @@ mod tests {
         assert!(init("Always".into()).is_empty());
         assert_eq!(
             init(Value::Null),
-            vec!["spec.initContainers[0].livenessProbe: Forbidden: may not be set for init containers without restartPolicy=Always"]
+            vec![
+                "spec.initContainers[0].livenessProbe: Forbidden: may not be set for init containers without restartPolicy=Always"
+            ]
         );
         assert_eq!(init("Never".into()), init(Value::Null));
     }

@@ -204,7 +204,7 @@ pub(super) fn resource_field_ref(field: &Value, path: &str, named: bool, causes:
 #[cfg(test)]
 mod tests {
     use super::super::testing::{container_errors, errors};
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn env(variable: Value) -> Vec<String> {
         container_errors("env", json!([variable]))
@@ -237,7 +237,9 @@ mod tests {
         assert_eq!(from(json!({"resourceFieldRef": {"resource": "limits.gpu"}})).len(), 1);
         assert_eq!(
             env(json!({"name": "a", "value": "b", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}})),
-            vec!["spec.containers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty"]
+            vec![
+                "spec.containers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty"
+            ]
         );
     }
 

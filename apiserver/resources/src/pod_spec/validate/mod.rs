@@ -85,7 +85,7 @@ pub fn template(template: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 pub(super) mod testing {
     use keelstone_machinery::field::Causes;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     /// The errors of a pod's specification after `change`, with paths from `spec`.
     pub fn errors(change: impl FnOnce(&mut Value)) -> Vec<String> {

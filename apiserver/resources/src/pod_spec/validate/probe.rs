@@ -97,7 +97,7 @@ fn http_get(action: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::container_errors;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     #[test]
     fn one_handler() {

@@ -3,7 +3,7 @@
 use keelstone_machinery::field::Causes;
 use keelstone_machinery::quantity::Quantity;
 use keelstone_machinery::validation;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::check::{self, Child};
 use crate::core::resource_quota::COUNTED;
@@ -160,7 +160,9 @@ mod tests {
         assert!(resources(json!({"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "100m"}})).is_empty());
         assert_eq!(
             resources(json!({"limits": {"cpu": "1"}, "requests": {"cpu": "2"}})),
-            vec!["spec.containers[0].resources.requests: Invalid value: \"2\": must be less than or equal to cpu limit of 1"]
+            vec![
+                "spec.containers[0].resources.requests: Invalid value: \"2\": must be less than or equal to cpu limit of 1"
+            ]
         );
         assert_eq!(
             resources(json!({"requests": {"cpu": "-1"}})),
@@ -178,7 +180,9 @@ mod tests {
         assert!(resources(json!({"requests": {"a.b/gpu": "1"}, "limits": {"a.b/gpu": "1"}})).is_empty());
         assert_eq!(
             resources(json!({"requests": {"a.b/gpu": "1"}})),
-            vec!["spec.containers[0].resources.limits: Required value: Limit must be set for non overcommitable resources"]
+            vec![
+                "spec.containers[0].resources.limits: Required value: Limit must be set for non overcommitable resources"
+            ]
         );
         assert_eq!(resources(json!({"limits": {"a.b/gpu": "1500m"}})).len(), 1);
     }

@@ -97,7 +97,7 @@ fn spread(constraint: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::errors;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn toleration(value: Value) -> Vec<String> {
         errors(|s| s["tolerations"] = json!([value]))
@@ -106,10 +106,14 @@ mod tests {
     #[test]
     fn tolerations() {
         assert!(toleration(json!({"operator": "Exists"})).is_empty());
-        assert!(toleration(json!({"key": "a", "value": "b", "effect": "NoExecute", "tolerationSeconds": 5})).is_empty());
+        assert!(
+            toleration(json!({"key": "a", "value": "b", "effect": "NoExecute", "tolerationSeconds": 5})).is_empty()
+        );
         assert_eq!(
             toleration(json!({"value": "b"})),
-            vec!["spec.tolerations[0].operator: Invalid value: \"\": operator must be Exists when `key` is empty, which means \"match all values and all keys\""]
+            vec![
+                "spec.tolerations[0].operator: Invalid value: \"\": operator must be Exists when `key` is empty, which means \"match all values and all keys\""
+            ]
         );
         assert_eq!(toleration(json!({"key": "a", "tolerationSeconds": 5})).len(), 1);
         assert_eq!(toleration(json!({"key": "a", "operator": "Exists", "value": "b"})).len(), 1);

@@ -206,7 +206,9 @@ mod tests {
         let context = json!({"seccompProfile": {"type": "Localhost"}});
         assert_eq!(
             errors(|s| s["securityContext"] = context),
-            vec!["spec.securityContext.seccompProfile.localhostProfile: Required value: must be set when seccomp type is Localhost"]
+            vec![
+                "spec.securityContext.seccompProfile.localhostProfile: Required value: must be set when seccomp type is Localhost"
+            ]
         );
     }
 }

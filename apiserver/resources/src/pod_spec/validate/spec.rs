@@ -209,7 +209,9 @@ mod tests {
         });
         assert_eq!(
             errors,
-            vec!["spec.containers[0].ports[0].hostPort: Invalid value: 80: must match `containerPort` when `hostNetwork` is true"]
+            vec![
+                "spec.containers[0].ports[0].hostPort: Invalid value: 80: must match `containerPort` when `hostNetwork` is true"
+            ]
         );
     }
 }

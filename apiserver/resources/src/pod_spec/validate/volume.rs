@@ -117,7 +117,7 @@ fn check_sources(volume: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::errors;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn volumes(list: Value) -> Vec<String> {
         errors(|s| s["volumes"] = list)

@@ -263,7 +263,7 @@ fn certificate(source: &Value, path: &str, causes: &mut Causes) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::errors;
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     fn volume(kind: &str, source: Value) -> Vec<String> {
         errors(|s| {

@@ -60,11 +60,7 @@ pub fn rewrite(page: &[u8], lead: impl Fn(&str) -> String) -> Vec<u8> {
         }
     }
     out.extend_from_slice(rest);
-    if out.len() > HTML_REWRITTEN_BYTES_MAX {
-        page.to_vec()
-    } else {
-        out
-    }
+    if out.len() > HTML_REWRITTEN_BYTES_MAX { page.to_vec() } else { out }
 }
 
 /// The first place of `wanted`, in any case.

@@ -5,7 +5,7 @@ mod target;
 pub mod urls;
 
 use bytes::Bytes;
-use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde_json::json;
 use target::Target;
@@ -13,7 +13,7 @@ use urls::Prefix;
 
 use super::Call;
 use crate::{
-    backend::{remove_connections_headers, remove_credentials, Upgrade},
+    backend::{Upgrade, remove_connections_headers, remove_credentials},
     body::{self, Body},
     constants::HTML_BYTES_MAX,
     unread,

@@ -1,6 +1,6 @@
 //! Where a request is passed on to: `name`, `name:port` or `scheme:name:port` of a pod, service or node.
 
-use std::sync::{atomic::Ordering, Arc};
+use std::sync::{Arc, atomic::Ordering};
 
 use keelstone_env::TlsConnector;
 use keelstone_machinery::{
@@ -13,7 +13,7 @@ use crate::{
     backend::Backend,
     handlers::Call,
     node_client::agent_of,
-    service_endpoints::{self, is_proxyable, port_of, Whose},
+    service_endpoints::{self, Whose, is_proxyable, port_of},
 };
 
 pub struct Target {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use keelstone_env::Random;
 use prost::Message;
 use ring::{
-    aead::{Aad, LessSafeKey, Nonce, UnboundKey, AES_256_GCM, NONCE_LEN},
+    aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
     digest, hkdf,
 };
 

@@ -18,8 +18,8 @@ use std::{
     time::Duration,
 };
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_env::{duration, Env};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use keelstone_env::{Env, duration};
 use ring::digest;
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -30,8 +30,8 @@ use self::{
     seeds::Seeds,
 };
 use crate::{
-    constants::{KMS_CALL_TIMEOUT_DEFAULT, KMS_WRITE_TIME_MAX},
     EnvelopeError,
+    constants::{KMS_CALL_TIMEOUT_DEFAULT, KMS_WRITE_TIME_MAX},
 };
 
 /// The provider's entry in an `EncryptionConfiguration`.

@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use async_trait::async_trait;
-use keelstone_env::{unix_channel, Env};
+use keelstone_env::{Env, unix_channel};
 use prost::Message;
-use tonic::{client::Grpc, codegen::http::uri::PathAndQuery, Request};
+use tonic::{Request, client::Grpc, codegen::http::uri::PathAndQuery};
 use tonic_prost::ProstCodec;
 
 use super::format::{EncryptedSeed, Seed};

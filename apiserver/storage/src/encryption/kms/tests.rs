@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    constants::KMS_CHECK_INTERVAL, testing::MemoryKv, Cacher, Encryption, Freshness, ListOptions, Storage,
-    StorageConfig,
+    Cacher, Encryption, Freshness, ListOptions, Storage, StorageConfig, constants::KMS_CHECK_INTERVAL,
+    testing::MemoryKv,
 };
 
 #[derive(Default)]

@@ -6,7 +6,7 @@ use keelstone_machinery::status::ApiResult;
 use keelstone_storage::{
     ListOptions, Outcome, Preconditions, Storage, StoredObject, Update, Verdict, WatchEvent, WatchEvents,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 pub fn pod(namespace: &str, name: &str) -> Value {
     json!({

@@ -2,10 +2,10 @@ use std::sync::Arc;
 
 use keelstone_machinery::status::ApiStatus;
 use keelstone_storage::{
-    constants::OBJECT_BYTES_MAX, Freshness, Outcome, Preconditions, Storage, StoredObject, Verdict,
+    Freshness, Outcome, Preconditions, Storage, StoredObject, Verdict, constants::OBJECT_BYTES_MAX,
 };
 
-use super::help::{create, delete, list, pod, set_label, By};
+use super::help::{By, create, delete, list, pod, set_label};
 
 pub async fn create_get_delete(s: &dyn Storage) {
     let made = create(s, "w1/a").await;

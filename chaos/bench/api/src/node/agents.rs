@@ -7,15 +7,15 @@ use std::{
 };
 
 use http::Method;
-use keelstone_bench::{io, process::Process, report::Table, usage, Failure, Outcome};
-use serde_json::{json, Value};
+use keelstone_bench::{Failure, Outcome, io, process::Process, report::Table, usage};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{Contestant, Plan, MIB, SOCKETS};
+use super::{Contestant, MIB, Plan, SOCKETS};
 use crate::{
     client::{Client, JSON},
     constants::{IDLE, REST, START_TIME_MAX},
-    control_plane::{read_json, ControlPlane},
+    control_plane::{ControlPlane, read_json},
 };
 
 const WORKER: &str = "w1";

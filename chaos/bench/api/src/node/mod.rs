@@ -12,7 +12,7 @@ use std::{
 };
 
 use http::Method;
-use keelstone_bench::{io, load::counted, report::Table, Failure, Outcome};
+use keelstone_bench::{Failure, Outcome, io, load::counted, report::Table};
 use keelstone_chaos_bed::shell;
 
 use crate::{

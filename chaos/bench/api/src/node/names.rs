@@ -8,15 +8,15 @@ use std::{
 };
 
 use keelstone_bench::{
-    io,
-    load::{closed, Servers},
-    process::{free_ports, Process},
+    Failure, Outcome, io,
+    load::{Servers, closed},
+    process::{Process, free_ports},
     report::Table,
-    usage, Failure, Outcome,
+    usage,
 };
 use tokio::{net::UdpSocket, time::sleep};
 
-use super::{objects, Contestant, Plan, MIB};
+use super::{Contestant, MIB, Plan, objects};
 use crate::constants::{CLIENTS, START_TIME_MAX};
 
 /// One question in so many is for a name that does not exist.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use http::Method;
-use keelstone_bench::{io, process::Process, report::Table, usage, Failure, Outcome};
+use keelstone_bench::{Failure, Outcome, io, process::Process, report::Table, usage};
 use serde_json::Value;
 use tokio::{
     io::AsyncReadExt,
@@ -16,7 +16,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{objects, Contestant, Plan, ADDRESS, MIB, NODE, POD_CIDR};
+use super::{ADDRESS, Contestant, MIB, NODE, POD_CIDR, Plan, objects};
 use crate::{
     client::{Client, JSON, MERGE_PATCH},
     constants::{REST, START_TIME_MAX},

@@ -3,20 +3,20 @@
 use std::{cell::RefCell, future::Future, path::Path, time::Duration};
 
 use super::{
-    calls::{key, put, value, Numbers},
+    calls::{Numbers, key, put, value},
     disturbance::Disturbance,
     steady::{connections, fill},
 };
 use crate::{
+    Outcome,
     client::Connection,
     cluster::Cluster,
     constants::{BESIDE_PUTS_PER_S, KEYS, VALUE_BYTES},
     histogram::Histogram,
-    load::{open, Sample},
+    load::{Sample, open},
     plan::Plan,
     report::Table,
     system::System,
-    Outcome,
 };
 
 const PREFIX: &str = "beside/";

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use keelstone_etcd_api::pb::{
-    self, compare, request_op::Request, response_op::Response as OpResponse, PutRequest, RangeRequest, TxnRequest,
+    self, PutRequest, RangeRequest, TxnRequest, compare, request_op::Request, response_op::Response as OpResponse,
 };
 
-use crate::{client::Connection, constants::PAGE_KEYS, Failure, Outcome};
+use crate::{Failure, Outcome, client::Connection, constants::PAGE_KEYS};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use keelstone_bench::{go_clients, Outcome};
+use keelstone_bench::{Outcome, go_clients};
 
 use super::steady;
 use crate::{cluster::Cluster, load::Sample, plan::Plan, report::Table, system::System};

@@ -3,15 +3,15 @@ use std::{fmt, time::Duration};
 use bytes::Bytes;
 use futures::StreamExt;
 use keelstone_etcd_api::pb;
-use tokio::time::{sleep, sleep_until, Instant};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::calls::{get, key};
 use crate::{
+    Failure, Outcome,
     client::Connection,
     cluster::Cluster,
     constants::{GRANTED_PER_S_MIN, GRANTING_CLIENTS, LEADER_MOVE_INTERVAL, LEASE_LOOK_INTERVAL},
     plan::Plan,
-    Failure, Outcome,
 };
 
 const LEASED: &str = "leased/";

@@ -4,13 +4,13 @@ use std::{path::Path, rc::Rc, time::Duration};
 
 use tokio::{
     sync::Notify,
-    time::{sleep, timeout, Instant},
+    time::{Instant, sleep, timeout},
 };
 
 use super::calls::{key, put, value};
 use crate::{
-    client::Connection, cluster::Cluster, constants::VALUE_BYTES, plan::Plan, report::Table, system::System, Failure,
-    Outcome,
+    Failure, Outcome, client::Connection, cluster::Cluster, constants::VALUE_BYTES, plan::Plan, report::Table,
+    system::System,
 };
 
 /// A new put is tried so often, at each member that is left.

@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use keelstone_etcd_api::pb;
-use tokio::time::{sleep, Instant};
+use tokio::time::{Instant, sleep};
 
 use super::{
     beside::timed_puts,
@@ -11,6 +11,7 @@ use super::{
     steady::connections,
 };
 use crate::{
+    Failure, Outcome,
     client::Connection,
     cluster::Cluster,
     constants::VALUE_BYTES,
@@ -18,7 +19,7 @@ use crate::{
     plan::Plan,
     report::Table,
     system::System,
-    usage, Failure, Outcome,
+    usage,
 };
 
 const PREFIX: &str = "large/";

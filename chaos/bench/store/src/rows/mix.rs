@@ -7,15 +7,15 @@ use futures::StreamExt;
 use keelstone_etcd_api::pb::{self, RangeRequest};
 
 use super::{
-    calls::{end_of, get, key, put, update, value, Numbers},
+    calls::{Numbers, end_of, get, key, put, update, value},
     steady::{connections, fill},
-    watch::{open_watch, Opened},
+    watch::{Opened, open_watch},
 };
 use crate::{
+    Failure, Outcome,
     client::Connection,
     cluster::Cluster,
-    load::{closed, Sample},
-    Failure, Outcome,
+    load::{Sample, closed},
 };
 
 const CLIENTS: usize = 50;

@@ -17,13 +17,13 @@ use futures::future::LocalBoxFuture;
 use tokio::time::timeout;
 
 use crate::{
+    Failure, Outcome,
     cluster::Cluster,
     constants::{PART_TIME_MAX, ROW_TIME_MAX},
     load::Sample,
     plan::Plan,
     report::Table,
     system::System,
-    Failure, Outcome,
 };
 
 /// A row whose rounds are all alike.

@@ -4,14 +4,15 @@ use std::{path::Path, time::Duration};
 
 use tokio::time::sleep;
 
-use super::steady::{connections, fill, PREFIX};
+use super::steady::{PREFIX, connections, fill};
 use crate::{
+    Outcome,
     cluster::Cluster,
     constants::{KEYS, VALUE_BYTES},
     plan::Plan,
     report::Table,
     system::System,
-    usage, Outcome,
+    usage,
 };
 
 const CONNECTIONS: usize = 24;

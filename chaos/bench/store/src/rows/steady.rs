@@ -2,21 +2,22 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use futures::{future::LocalBoxFuture, FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, future::LocalBoxFuture};
 use keelstone_etcd_api::pb;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    calls::{get, key, list, put, update, value, Numbers},
-    mix, watch, Row,
+    Row,
+    calls::{Numbers, get, key, list, put, update, value},
+    mix, watch,
 };
 use crate::{
+    Failure, Outcome,
     client::Connection,
     cluster::Cluster,
     constants::{CONNECTIONS_PER_MEMBER, KEYS, LISTED_KEYS, LISTED_VALUE_BYTES, VALUE_BYTES},
-    load::{closed, Sample},
-    Failure, Outcome,
+    load::{Sample, closed},
 };
 
 /// Keys of single reads and writes.

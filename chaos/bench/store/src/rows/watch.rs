@@ -14,12 +14,12 @@ use super::{
     steady::connections,
 };
 use crate::{
+    Failure, Outcome,
     client::Connection,
     cluster::Cluster,
     constants::{KEYS, VALUE_BYTES, WATCHED_PUTS_PER_S, WATCHERS},
     histogram::Histogram,
-    load::{await_delivery, open, Sample, Servers},
-    Failure, Outcome,
+    load::{Sample, Servers, await_delivery, open},
 };
 
 const WATCHED: &str = "watched/";

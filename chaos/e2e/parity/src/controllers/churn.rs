@@ -6,15 +6,15 @@ use keelstone_client::{
     Client, ClientResult, DeleteOptions, DynamicApi, ListOptions, Object, Patch, PatchOptions, Propagation,
 };
 use keelstone_machinery::meta;
-use rand::{rngs::StdRng, seq::IteratorRandom, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::IteratorRandom};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::cluster::api_of;
 use crate::{
     generate::{
         pointers,
-        template::{catalog, sample, Extent},
+        template::{Extent, catalog, sample},
     },
     text,
 };

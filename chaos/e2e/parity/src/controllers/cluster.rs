@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keelstone_client::{Client, DynamicApi, DynamicObject, Informer, InformerOptions};
-use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
+use keelstone_machinery::gvk::{GroupVersionResource, parse_api_version};
 
 /// The kinds that make up a program's state, with their API versions.
 const KINDS: [(&str, &str); 18] = [

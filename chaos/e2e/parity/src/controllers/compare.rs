@@ -11,7 +11,7 @@ use regex::Regex;
 use super::{
     cluster::Cluster,
     generate,
-    intended::{explain, Mismatch},
+    intended::{Mismatch, explain},
     program::Program,
     recorded::Recorded,
     rest::rest,

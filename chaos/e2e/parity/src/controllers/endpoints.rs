@@ -1,6 +1,6 @@
 //! The content of Endpoints and EndpointSlices, in an order that is the same in both clusters.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::plain::items;
 

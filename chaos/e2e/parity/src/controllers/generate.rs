@@ -3,12 +3,12 @@
 use std::sync::LazyLock;
 
 use keelstone_machinery::meta;
-use rand::{rngs::StdRng, seq::IndexedRandom, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::program::Program;
-use crate::generate::template::{catalog, sample, Extent};
+use crate::generate::template::{Extent, catalog, sample};
 
 const STEPS: std::ops::RangeInclusive<usize> = 6..=12;
 /// The fields of a spec that shrinking keeps.

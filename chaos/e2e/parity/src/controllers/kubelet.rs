@@ -1,7 +1,7 @@
 //! The statuses that a kubelet would write. Their times are far in the past or in the future, so that no program waits
 //! for a controller's timer.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::program::Report;
 use crate::plain::items;

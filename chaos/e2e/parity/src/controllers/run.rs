@@ -6,11 +6,11 @@ use keelstone_client::{
     ClientError, ClientResult, DeleteOptions, DynamicApi, Object, Patch, PatchOptions, Propagation,
 };
 use keelstone_machinery::{meta, status::ApiStatus};
-use serde_json::{json, Value};
-use tokio::time::{sleep, Instant};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use super::{
-    cluster::{api_of, Cluster},
+    cluster::{Cluster, api_of},
     kubelet,
     program::{Dependents, PodEvent, Program, Report, Step},
     state::{Names, State},

@@ -7,7 +7,7 @@ use std::{
 
 use keelstone_machinery::{meta, names::GENERATED_PREFIX_CHARS_MAX};
 use regex::{Captures, Regex};
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{cluster::Cached, endpoints};
 use crate::{

@@ -4,19 +4,19 @@ use std::sync::LazyLock;
 
 use keelstone_machinery::gvk::parse_api_version;
 use rand::{
+    Rng, SeedableRng,
     rngs::StdRng,
     seq::{IndexedRandom, IteratorRandom},
-    Rng, SeedableRng,
 };
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    built_in, definition, install, pointers, program_for, remove,
-    template::{catalog, sample, Extent},
-    url_of, Kind,
+    Kind, built_in, definition, install, pointers, program_for, remove,
+    template::{Extent, catalog, sample},
+    url_of,
 };
-use crate::program::{Program, Step, NAMESPACE};
+use crate::program::{NAMESPACE, Program, Step};
 
 const RULE: &str = "@rule@";
 /// kube-apiserver looks for new policies every second, and every five seconds for the schemas that their mutations need.

@@ -1,12 +1,12 @@
 //! Random CustomResourceDefinitions, each with the template of its objects.
 
-use rand::{rngs::StdRng, Rng, SeedableRng};
-use serde_json::{json, Value};
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use serde_json::{Value, json};
 
 use super::{
-    design::Design,
-    schema::{restrict, Part},
     Kind,
+    design::Design,
+    schema::{Part, restrict},
 };
 use crate::{program::NAMESPACE, webhook::name_in_v2};
 
@@ -19,11 +19,7 @@ const SEEDS_PER_CHANGING_DEFINITION: u64 = 4;
 const COLUMN_TYPES: [&str; 5] = ["string", "integer", "number", "boolean", "date"];
 
 pub(super) fn name(seed: u64) -> &'static str {
-    if seed.is_multiple_of(SEEDS_PER_CHANGING_DEFINITION) {
-        CHANGING
-    } else {
-        SHARED
-    }
+    if seed.is_multiple_of(SEEDS_PER_CHANGING_DEFINITION) { CHANGING } else { SHARED }
 }
 
 /// The seed's custom kind, in each revision of its definition.

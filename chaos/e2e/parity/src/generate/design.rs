@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{
+    Rng, SeedableRng,
     rngs::StdRng,
     seq::{IndexedRandom, IteratorRandom},
-    Rng, SeedableRng,
 };
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{
     odd::{pointers, remove},
-    schema::{self, Part, NAMES, SPECIAL},
+    schema::{self, NAMES, Part, SPECIAL},
 };
 
 const SPECIAL_NAMES: [&str; 2] = ["f", "special"];

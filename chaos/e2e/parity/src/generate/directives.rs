@@ -1,11 +1,11 @@
 //! The directives of strategic merge patches.
 
 use rand::{
+    Rng,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
-    Rng,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::odd::pointers;
 use crate::plain::items;

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::{
-    facts::{disabled_fields, Facts, FieldFacts, Shape, TypeFacts},
+    facts::{Facts, FieldFacts, Shape, TypeFacts, disabled_fields},
     meta,
 };
-use rand::{rngs::StdRng, seq::IteratorRandom, Rng};
-use serde_json::{json, Map, Value};
+use rand::{Rng, rngs::StdRng, seq::IteratorRandom};
+use serde_json::{Map, Value, json};
 
 use super::{
-    template::{sample, Extent},
     CATALOG,
+    template::{Extent, sample},
 };
 
 /// Few, so that several requests write each of them, and an invalid value hides little.

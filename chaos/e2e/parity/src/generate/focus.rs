@@ -1,6 +1,6 @@
 //! The choices of a program. A focused program repeats a few favorites, and so combines rare ones far more often.
 
-use rand::{rngs::StdRng, seq::IndexedRandom, Rng};
+use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 
 /// The seeds from this one on give focused programs.
 const FIRST_FOCUSED_SEED: u64 = 1_000_000_000_000;

@@ -1,13 +1,13 @@
 //! The `managedFields` that a client writes itself, as backup tools and migrations to server-side apply do.
 
 use keelstone_machinery::constants::UPDATE_MANAGERS_MAX;
-use rand::{rngs::StdRng, Rng};
-use serde_json::{json, Value};
+use rand::{Rng, rngs::StdRng};
+use serde_json::{Value, json};
 
 use super::{
-    steps::MANAGERS,
-    template::{sample, Extent},
     Kind,
+    steps::MANAGERS,
+    template::{Extent, sample},
 };
 
 /// A list that clears the managers, names a few that may be malformed, or names so many that the oldest are merged.

@@ -20,13 +20,13 @@ use std::{
 };
 
 use keelstone_machinery::meta;
-use rand::{rngs::StdRng, seq::IndexedRandom, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde::Deserialize;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 pub(crate) use self::odd::{is_empty_metadata, pointers, remove};
-use self::steps::{Steps, APPLY};
-use crate::program::{Program, Step, NAMESPACE};
+use self::steps::{APPLY, Steps};
+use crate::program::{NAMESPACE, Program, Step};
 
 const STEPS_MAX: usize = 16;
 /// The chance that a program writes a custom kind.

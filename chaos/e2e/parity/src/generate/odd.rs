@@ -1,11 +1,11 @@
 //! The values that nobody means to send: what templates, other languages and typing errors make.
 
 use rand::{rngs::StdRng, seq::IndexedRandom};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     focus::Choice,
-    template::{sample, Extent},
+    template::{Extent, sample},
 };
 use crate::{alike, plain::items, program::TWICE};
 

@@ -1,14 +1,14 @@
 //! The steps in which a quota, a LimitRange, a disruption budget or a namespace's Pod Security labels come, change or go.
 
-use rand::{rngs::StdRng, Rng};
-use serde_json::{json, Value};
+use rand::{Rng, rngs::StdRng};
+use serde_json::{Value, json};
 
 use super::{
-    steps::{APPLY, JSON_PATCH, MERGE},
-    template::{sample, Extent},
     CATALOG,
+    steps::{APPLY, JSON_PATCH, MERGE},
+    template::{Extent, sample},
 };
-use crate::program::{Step, NAMESPACE};
+use crate::program::{NAMESPACE, Step};
 
 /// The time for a policy to reach the caches of admission.
 const PAUSE: &str = "300ms";

@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{
+    Rng,
     rngs::StdRng,
     seq::{IndexedRandom, IteratorRandom},
-    Rng,
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    directives,
+    CATALOG, Kind, directives,
     extras::Extras,
     focus::Focus,
     managers,
     odd::{self, pointers},
     policy,
-    template::{sample, Extent},
-    url_of, Kind, CATALOG,
+    template::{Extent, sample},
+    url_of,
 };
 use crate::program::Step;
 
@@ -356,11 +356,7 @@ impl<'a> Steps<'a> {
             odd::spoil(&mut self.random, &self.focus.oddity, &mut body, &Value::Null);
         }
         let step = Step { title: "scale".into(), ..self.write("", method, "scale", content_type, body) };
-        if step.body["spec"]["replicas"] == self.replicas {
-            step
-        } else {
-            dry(step)
-        }
+        if step.body["spec"]["replicas"] == self.replicas { step } else { dry(step) }
     }
 
     /// A POST to a subresource.

@@ -5,9 +5,9 @@
 //! - An object gives some of its fields, and those whose names end with `!`.
 
 use rand::{
+    Rng,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
-    Rng,
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use keelstone_machinery::meta;
 use serde_json::Value;
 
-use super::mismatch::{all_causes, pointer_to, Mismatch, GENERATION, OWNERS};
+use super::mismatch::{GENERATION, Mismatch, OWNERS, all_causes, pointer_to};
 use crate::{
-    alike::{is_custom, value, Difference},
+    alike::{Difference, is_custom, value},
     generate::{is_empty_metadata, pointers},
     plain::items,
     program::TWICE,

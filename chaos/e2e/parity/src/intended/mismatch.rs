@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use keelstone_machinery::{codec, constants::UPDATE_MANAGERS_MAX, meta};
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::ADDED_HOSTS;
 use crate::{
-    alike::{is_custom, value, Difference},
+    alike::{Difference, is_custom, value},
     generate::pointers,
     plain::items,
     program::{Step, TWICE},
@@ -453,11 +453,7 @@ impl Mismatch<'_> {
 
     /// The message of kube-apiserver's 500; empty for any other response.
     pub(super) fn internal_error(&self) -> &str {
-        if self.codes.1 == 500 {
-            text(&self.theirs["message"])
-        } else {
-            ""
-        }
+        if self.codes.1 == 500 { text(&self.theirs["message"]) } else { "" }
     }
 
     /// Whether each manager owns the same paths on both sides, apart from those through `field`. The parents of that

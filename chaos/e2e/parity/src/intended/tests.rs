@@ -1,8 +1,8 @@
 //! A rule must accept its intended difference, and not a fault that looks similar.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{explain, explain_panic, Mismatch};
+use super::{Mismatch, explain, explain_panic};
 use crate::{alike, program::Step, script::Answer};
 
 /// Whether two responses to a request differ in an intended way. An object counts as a 200, and its field `headers`

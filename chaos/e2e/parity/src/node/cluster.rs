@@ -9,13 +9,13 @@ use std::{
     time::Duration,
 };
 
-use keelstone_chaos_bed::{interrupt::ends_with_us, shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, interrupt::ends_with_us, shell};
 use keelstone_client::{Client, DeleteOptions, DynamicApi, TcpOptions};
 use keelstone_e2e::kube_apiserver::stop;
 use keelstone_env::{ClientTls, Env};
 use keelstone_machinery::gvk::GroupVersionResource;
-use serde_json::{json, Value};
-use tokio::time::{sleep, Instant};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use super::generate::CATALOG;
 use crate::plain::items;

@@ -6,13 +6,13 @@ use async_trait::async_trait;
 use futures::future::try_join;
 use keelstone_chaos_bed::Outcome;
 use regex::Regex;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     cluster::{Cluster, OUR_NODE, THEIR_NODE},
     generate,
     intended::REJECTED,
-    program::{Program, Step, CONTAINERS},
+    program::{CONTAINERS, Program, Step},
     run::Run,
     state::State,
 };
@@ -22,7 +22,7 @@ use crate::{
     level::{Finding, Level, Verdict},
     plain::items,
     rest::{Pace, Rest, Seen},
-    steps::{self, picked, Runs},
+    steps::{self, Runs, picked},
 };
 
 const PACE: Pace = Pace {

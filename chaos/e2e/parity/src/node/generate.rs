@@ -2,12 +2,12 @@
 
 use std::{ops::RangeInclusive, sync::LazyLock};
 
-use rand::{rngs::StdRng, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde::Deserialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{conflicts, program::Program};
-use crate::generate::template::{catalog, sample, Extent};
+use crate::generate::template::{Extent, catalog, sample};
 
 /// Few, because the delay before a container's restart doubles each time.
 const STEPS: RangeInclusive<usize> = 2..=4;

@@ -4,10 +4,10 @@ use std::sync::LazyLock;
 
 use keelstone_machinery::quantity::Quantity;
 use regex::Regex;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
-    program::{items_mut, CONTAINERS},
+    program::{CONTAINERS, items_mut},
     state::State,
 };
 use crate::{
@@ -24,8 +24,7 @@ const LAST_RESOURCES: &str = "A pod that has ended reports all of its allocated 
 const CPU_WEIGHT: &str = "A resize keeps the CPU weight that a container has from its pod's limit.";
 const CPU_SUM: &str = "After a resize, `status.resources` has the new sum of the containers' CPU limits.";
 const EPHEMERAL: &str = "A resize of a pod's own limits also applies to its ephemeral containers.";
-const WORDS: &str =
-    "The errors about a `subPath`, a `fileKeyRef`, `runAsNonRoot` and an ephemeral container's target have other words.";
+const WORDS: &str = "The errors about a `subPath`, a `fileKeyRef`, `runAsNonRoot` and an ephemeral container's target have other words.";
 const NEVER_RAN: &str =
     "In a deleted pod whose last init container is a sidecar, containers that never ran stay waiting.";
 pub(super) const REJECTED: &str = "A rejected pod's status stays as it is.";

@@ -8,7 +8,7 @@ use std::{
 };
 
 use keelstone_chaos_bed::shell;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::cluster::CGROUPS;
 

@@ -9,7 +9,7 @@ use std::{
 use http::Method;
 use keelstone_client::{ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions};
 use regex::Regex;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
@@ -149,7 +149,7 @@ impl<'a> Run<'a> {
         self.outcome = Value::Null;
         let sent = match step {
             Step::Write { pick, path, text, times } => {
-                return self.write(state, *pick, path, &text.repeat(*times)).await
+                return self.write(state, *pick, path, &text.repeat(*times)).await;
             }
             Step::Logs(parameters) => return self.read_logs(state, parameters).await,
             Step::Succeed(pick) | Step::Fail(pick) | Step::FailProbes(pick) => {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use regex::Regex;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::program::CONTAINERS;
 use crate::{

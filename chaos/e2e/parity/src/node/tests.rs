@@ -1,6 +1,6 @@
 //! Each rule of the comparison overlooks its own difference and no other.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{
     intended::{INTENDED, STOPPED},

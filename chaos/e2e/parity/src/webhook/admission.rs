@@ -1,7 +1,7 @@
 //! The admission webhooks. Each reports what it was sent in warnings, which reach the client and are compared.
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use serde_json::{json, Value};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
 
 use crate::{generate::pointers, text};
 

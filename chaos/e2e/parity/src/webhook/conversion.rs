@@ -2,7 +2,7 @@
 //!
 //! It needs no schema: `v2` differs from `v1` in that some fields of `spec` have a suffix.
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 const SUFFIX: &str = "V2";
 

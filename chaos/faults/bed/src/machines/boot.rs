@@ -4,15 +4,16 @@
 use std::{fs, path::Path, process::Command};
 
 use nix::{
-    mount::{mount, umount2, MntFlags, MsFlags},
-    sched::{unshare, CloneFlags},
+    mount::{MntFlags, MsFlags, mount, umount2},
+    sched::{CloneFlags, unshare},
 };
 
 use super::{
+    ADMINISTRATOR, Machine,
     cgroups::{self, Cgroups},
-    exec, Machine, ADMINISTRATOR,
+    exec,
 };
-use crate::{disk, shell, Failure, Outcome};
+use crate::{Failure, Outcome, disk, shell};
 
 /// Where a machine's disk is mounted.
 const DISK: &str = "/run/disk";

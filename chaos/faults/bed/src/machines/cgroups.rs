@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{constants::POLL, shell, Failure, Outcome};
+use crate::{Failure, Outcome, constants::POLL, shell};
 
 pub const ROOT: &str = "/sys/fs/cgroup";
 /// The file in a bed's directory that lists them. It also marks the directory as that of a bed.

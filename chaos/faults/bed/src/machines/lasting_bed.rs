@@ -9,15 +9,16 @@ use std::{
 };
 
 use nix::{
-    sched::{setns, CloneFlags},
+    sched::{CloneFlags, setns},
     unistd::Pid,
 };
 
 use super::{
+    ADMINISTRATOR,
     cgroups::{self, Cgroups},
-    exec, first_process, ADMINISTRATOR,
+    exec, first_process,
 };
-use crate::{isolation, network, shell, Failure, Outcome};
+use crate::{Failure, Outcome, isolation, network, shell};
 
 const DIRECTORY: &str = "BED";
 const SCRIPTS: &str = "BED_SCRIPTS";

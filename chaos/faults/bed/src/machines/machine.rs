@@ -9,8 +9,8 @@ use std::{
     process::Command,
 };
 
-use super::{cgroups::Cgroups, exec, first_process, LastingBed, SUBCOMMAND, SYSTEM_PATH};
-use crate::{disk, isolation::UNSHARE, network, Failure, Outcome};
+use super::{LastingBed, SUBCOMMAND, SYSTEM_PATH, cgroups::Cgroups, exec, first_process};
+use crate::{Failure, Outcome, disk, isolation::UNSHARE, network};
 
 /// The image is sparse: only what is written takes space.
 const DISK_BYTES: u64 = 16 << 30;

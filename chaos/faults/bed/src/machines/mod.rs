@@ -20,7 +20,7 @@ use clap::{Args, Subcommand};
 use lasting_bed::LastingBed;
 use machine::Machine;
 
-use crate::{isolation, Failure, Outcome};
+use crate::{Failure, Outcome, isolation};
 
 /// The subcommand under which a program must offer [`Arguments`]: it calls itself to boot a machine.
 pub const SUBCOMMAND: &str = "bed";

@@ -11,12 +11,12 @@ use async_trait::async_trait;
 use http::Method;
 use keelstone_chaos_bed::Outcome;
 use keelstone_chaos_store::{
-    workloads::{typed, Actor, Workload},
     Class, Cluster, Line,
+    workloads::{Actor, Workload, typed},
 };
 use keelstone_checkers::{
-    leadership::{check, Acting},
     Event, Violation,
+    leadership::{Acting, check},
 };
 use rand::Rng;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ use serde_json::json;
 
 use super::make_namespace;
 use crate::{
-    api::{class, revision, Api},
+    api::{Api, class, revision},
     http_client::Sent,
 };
 

@@ -13,19 +13,19 @@ use async_trait::async_trait;
 use http::Method;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::{
-    workloads::{typed, Actor, Workload},
     Class, Cluster, Line,
+    workloads::{Actor, Workload, typed},
 };
 use keelstone_checkers::{
-    identity::{check, Ran},
     Event, Violation,
+    identity::{Ran, check},
 };
 use rand::Rng;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{make, make_namespace, ready, template, until};
 use crate::{
-    api::{class, Api},
+    api::{Api, class},
     constants::CONVERGE_MAX,
     http_client::Sent,
 };

@@ -11,18 +11,18 @@ use async_trait::async_trait;
 use http::Method;
 use keelstone_chaos_bed::Outcome;
 use keelstone_chaos_store::{
-    workloads::{typed, Actor, Workload},
     Class, Line,
+    workloads::{Actor, Workload, typed},
 };
 use keelstone_checkers::{
-    mirror::{check, Kind, Mirror, WatchEvent},
     Event, Violation,
+    mirror::{Kind, Mirror, WatchEvent, check},
 };
 use rand::Rng;
 use serde_json::Value;
 
 use crate::{
-    api::{items, revision, Api},
+    api::{Api, items, revision},
     constants::{CALL_MAX, CONVERGE_MAX, MIRROR_EVENTS_MAX, POLL},
     http_client::Lines,
 };

@@ -14,16 +14,16 @@ use http::Method;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::workloads::Workload;
 use keelstone_checkers::Event;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-pub use nodes::{node_changes, undisturbed, STEADY};
+pub use nodes::{STEADY, node_changes, undisturbed};
 pub(crate) use objects::CACHED;
 
 use crate::{
-    api::{items, Api},
+    Timings,
+    api::{Api, items},
     constants::{IMAGE, POLL},
     processes::{POD_VARIABLE, RUN_VARIABLE},
-    Timings,
 };
 
 /// All of them. `journals` is where pods write down that they ran; `workers` are as many as become nodes.
@@ -50,7 +50,7 @@ async fn make(api: &Api, path: &str, object: &Value) -> Outcome<()> {
             Err(said) if said.starts_with("409") => return Ok(()),
             // The namespace's first ServiceAccount may still be missing.
             Err(said) if said.starts_with('4') && !said.starts_with("403") => {
-                return Err(Failure::impossible(format!("{path}: {said}")))
+                return Err(Failure::impossible(format!("{path}: {said}")));
             }
             Err(_) => tokio::time::sleep(POLL).await,
         }

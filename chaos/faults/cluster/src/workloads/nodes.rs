@@ -10,26 +10,26 @@ use std::{
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::{
-    record::{NEMESIS, SUITE},
-    workloads::{typed, Actor, Workload},
     Class, Cluster, Line, Reply, STORE,
+    record::{NEMESIS, SUITE},
+    workloads::{Actor, Workload, typed},
 };
 use keelstone_checkers::{
-    node_times::{self, Bounds, Change, Loss, What, Window},
-    objects::{changes, text, Change as Object},
-    untouched::{self, Away, Sample},
     Event, Violation,
+    node_times::{self, Bounds, Change, Loss, What, Window},
+    objects::{Change as Object, changes, text},
+    untouched::{self, Away, Sample},
 };
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{deployment, items_ready, make, make_namespace, ready, until};
 use crate::{
-    api::{is, items, Api},
+    Timings,
+    api::{Api, is, items},
     constants::{CONVERGE_MAX, NODES_READY_MAX},
-    nemeses::{takes_all_masters, WORKER_FAULTS, WORKER_LOSSES},
+    nemeses::{WORKER_FAULTS, WORKER_LOSSES, takes_all_masters},
     processes,
     windows::Windows,
-    Timings,
 };
 
 /// The namespace, and the name, of the Deployment that nobody touches.

@@ -2,25 +2,25 @@
 //! ask for whatever a cache has (resourceVersion=0).
 
 use std::sync::{
-    atomic::{AtomicU64, Ordering},
     Arc,
+    atomic::{AtomicU64, Ordering},
 };
 
 use async_trait::async_trait;
 use http::Method;
 use keelstone_chaos_bed::Outcome as Made;
 use keelstone_chaos_store::{
-    workloads::{typed, Actor, Workload},
     Class, Cluster, Line,
+    workloads::{Actor, Workload, typed},
 };
-use keelstone_checkers::{durability, linearizability, reads, Call, Event, History, Operation, Outcome, Violation};
+use keelstone_checkers::{Call, Event, History, Operation, Outcome, Violation, durability, linearizability, reads};
 use keelstone_consistency::config_maps::{compare_and_set, outcome, read_path};
 use rand::Rng;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use super::{make_namespace, stored};
 use crate::{
-    api::{class, Api},
+    api::{Api, class},
     http_client::Sent,
 };
 

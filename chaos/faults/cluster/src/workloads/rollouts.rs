@@ -8,17 +8,17 @@ use async_trait::async_trait;
 use http::Method;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::{
-    workloads::{typed, Actor, Workload},
     Class, Cluster, Line,
+    workloads::{Actor, Workload, typed},
 };
-use keelstone_checkers::{objects::changes, overcommit, replicas, Event, Violation};
+use keelstone_checkers::{Event, Violation, objects::changes, overcommit, replicas};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
-use super::{deployment, make, make_namespace, ready, until, OBSERVER};
+use super::{OBSERVER, deployment, make, make_namespace, ready, until};
 use crate::{
-    api::{class, name, Api},
+    api::{Api, class, name},
     constants::CONVERGE_MAX,
     processes,
 };

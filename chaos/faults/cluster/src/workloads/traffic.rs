@@ -9,12 +9,12 @@ use std::{
 
 use async_trait::async_trait;
 use http::Method;
-use keelstone_chaos_bed::{constants::host_address, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, constants::host_address};
 use keelstone_chaos_store::{
-    workloads::{typed, Actor, Workload},
     Class, Cluster, Line,
+    workloads::{Actor, Workload, typed},
 };
-use keelstone_checkers::{objects::uid, routes::INVARIANT, Event, Violation};
+use keelstone_checkers::{Event, Violation, objects::uid, routes::INVARIANT};
 use rand::Rng;
 use serde_json::json;
 use tokio::{
@@ -23,7 +23,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{deployment, make, make_namespace, ready, stored, template, OBSERVER};
+use super::{OBSERVER, deployment, make, make_namespace, ready, stored, template};
 use crate::{
     api::Api,
     constants::{CONVERGE_MAX, POLL},

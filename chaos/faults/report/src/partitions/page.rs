@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use keelstone_consistency::report::{
     document,
-    scale::{drawing, legend, mark, Time, TOP},
+    scale::{TOP, Time, drawing, legend, mark},
     section,
 };
 
-use super::{summary, Probe, Run};
+use super::{Probe, Run, summary};
 
 const LANE: f64 = 9.0;
 const HEIGHT: f64 = 100.0;

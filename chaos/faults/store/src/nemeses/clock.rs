@@ -3,10 +3,10 @@
 use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
-use keelstone_chaos_bed::{clock, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, clock};
 use rand::Rng;
 
-use super::{dice, Count, Harm, Nemesis};
+use super::{Count, Harm, Nemesis, dice};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

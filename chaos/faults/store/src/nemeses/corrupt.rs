@@ -14,10 +14,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use keelstone_chaos_bed::{shell, Failure, Outcome};
+use keelstone_chaos_bed::{Failure, Outcome, shell};
 use rand::Rng;
 
-use super::{dice, resolve, Damaged, Harm, Nemesis};
+use super::{Damaged, Harm, Nemesis, dice, resolve};
 use crate::{cluster::Cluster, constants::POLL, schedule::Fault, target::Part};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

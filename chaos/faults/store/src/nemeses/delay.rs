@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
 
-use super::{one_or_all, resolve, Harm, Nemesis};
+use super::{Harm, Nemesis, one_or_all, resolve};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Debug)]

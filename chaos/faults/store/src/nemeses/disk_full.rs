@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
 
-use super::{resolve, Harm, Nemesis};
+use super::{Harm, Nemesis, resolve};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Debug)]

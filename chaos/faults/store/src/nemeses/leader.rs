@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
-use rand::{seq::IndexedRandom, Rng};
+use rand::{Rng, seq::IndexedRandom};
 
-use super::{dice, Harm, Nemesis};
+use super::{Harm, Nemesis, dice};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Debug)]

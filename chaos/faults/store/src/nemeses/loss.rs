@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use keelstone_chaos_bed::{Outcome, Pair};
 use rand::Rng;
 
-use super::{dice, Harm, Nemesis};
+use super::{Harm, Nemesis, dice};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Debug)]

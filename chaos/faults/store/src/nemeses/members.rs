@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
 
-use super::{resolve, Harm, Nemesis};
+use super::{Harm, Nemesis, resolve};
 use crate::{
     cluster::Cluster,
     constants::{POLL, READY_TIME_MAX},

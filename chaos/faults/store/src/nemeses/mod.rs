@@ -25,7 +25,7 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
-use rand::{rngs::SmallRng, Rng, SeedableRng};
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 
 use crate::{
     cluster::Cluster,

@@ -4,13 +4,12 @@ use std::{net::Ipv4Addr, time::Duration};
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::{
-    between,
-    constants::{client_address, CLIENTS_MAX},
-    Outcome, Pair,
+    Outcome, Pair, between,
+    constants::{CLIENTS_MAX, client_address},
 };
-use rand::{seq::SliceRandom, Rng};
+use rand::{Rng, seq::SliceRandom};
 
-use super::{dice, resolve, Harm, Nemesis};
+use super::{Harm, Nemesis, dice, resolve};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +116,7 @@ impl Nemesis for Partition {
 
 #[cfg(test)]
 mod tests {
-    use rand::{rngs::SmallRng, SeedableRng};
+    use rand::{SeedableRng, rngs::SmallRng};
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
 
-use super::{disk_full::own_disks, Count, Harm, Nemesis};
+use super::{Count, Harm, Nemesis, disk_full::own_disks};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Debug)]

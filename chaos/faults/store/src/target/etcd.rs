@@ -3,9 +3,9 @@ use std::{
     sync::Arc,
 };
 
-use keelstone_chaos_bed::{found, Host, Launch, Outcome};
+use keelstone_chaos_bed::{Host, Launch, Outcome, found};
 
-use super::{files_in, member_flags, program, Part, Target};
+use super::{Part, Target, files_in, member_flags, program};
 
 /// The reference: an etcd, with its own defaults.
 #[derive(Clone, Debug)]

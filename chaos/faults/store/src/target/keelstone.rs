@@ -5,7 +5,7 @@ use std::{
 
 use keelstone_chaos_bed::{Host, Launch, Outcome};
 
-use super::{files_in, member_flags, program, Part, Target};
+use super::{Part, Target, files_in, member_flags, program};
 
 /// `keelstone store`: a member without an API server.
 #[derive(Clone, Debug)]

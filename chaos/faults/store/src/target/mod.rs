@@ -13,7 +13,7 @@ use keelstone_chaos_bed::{Failure, Host, Launch, Outcome};
 use keelstone_env::TlsConnector;
 
 pub use etcd::EtcdTarget;
-pub use keelstone::{manifests, KeelstoneTarget};
+pub use keelstone::{KeelstoneTarget, manifests};
 
 use crate::constants::{CLIENT_PORT, PEER_PORT};
 

@@ -8,13 +8,13 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_checkers::{
-    append_list::{check, Step, Txn},
     Ending, Event, Violation,
+    append_list::{Step, Txn, check},
 };
 use keelstone_workloads::requests::{get, guarded, op, put, text, txn};
 use rand::Rng;
 
-use super::{ending, typed, Actor, Workload};
+use super::{Actor, Workload, ending, typed};
 use crate::{
     etcd_client::Reply,
     record::{Class, Line},

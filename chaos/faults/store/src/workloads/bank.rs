@@ -3,17 +3,17 @@
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_checkers::{
-    bank::{check, check_log, Call, Operation},
     Event, Violation,
+    bank::{Call, Operation, check, check_log},
 };
 use keelstone_etcd_api::mvccpb::KeyValue;
 use keelstone_workloads::{
-    bank::{accounts, balances, open, transfer, AMOUNT_MAX, PREFIX},
+    bank::{AMOUNT_MAX, PREFIX, accounts, balances, open, transfer},
     requests::{prefix, revision, text},
 };
 use rand::Rng;
 
-use super::{ending, typed, Actor, Workload};
+use super::{Actor, Workload, ending, typed};
 use crate::{
     cluster::Cluster,
     etcd_client::Reply,

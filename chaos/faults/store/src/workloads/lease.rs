@@ -9,18 +9,18 @@ use std::{
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_checkers::{
-    lease::{check, Session, Step},
     Event, Violation,
+    lease::{Session, Step, check},
 };
 use keelstone_etcd_api::pb;
 use keelstone_workloads::requests::{get, put};
 use rand::Rng;
 
-use super::{typed, Actor, Workload};
+use super::{Actor, Workload, typed};
 use crate::{
     etcd_client::Reply,
     record::{Class, Line},
-    retry::{Retry, RETRY_PAUSE},
+    retry::{RETRY_PAUSE, Retry},
 };
 
 const TTL_S: i64 = 3;

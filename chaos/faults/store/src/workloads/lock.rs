@@ -3,14 +3,14 @@
 
 use async_trait::async_trait;
 use keelstone_checkers::{
-    lock::{check, Session},
     Event, Violation,
+    lock::{Session, check},
 };
 use keelstone_etcd_api::pb;
 use keelstone_workloads::requests::{created_at, op, put, revision, txn};
 use rand::Rng;
 
-use super::{typed, Actor, Workload};
+use super::{Actor, Workload, typed};
 use crate::{
     etcd_client::Reply,
     record::{Class, Line},

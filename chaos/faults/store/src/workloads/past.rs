@@ -2,8 +2,8 @@
 //! the log at its revision.
 
 use keelstone_checkers::{
-    reads::{self, Look},
     Event, Violation,
+    reads::{self, Look},
 };
 use keelstone_etcd_api::{mvccpb::KeyValue, pb};
 use keelstone_workloads::{

@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use async_trait::async_trait;
-use keelstone_checkers::{durability, linearizability, reads, Call, Event, History, Operation, Outcome, Violation};
-use keelstone_workloads::registers::{compared, read, request, written, Request};
+use keelstone_checkers::{Call, Event, History, Operation, Outcome, Violation, durability, linearizability, reads};
+use keelstone_workloads::registers::{Request, compared, read, request, written};
 use rand::Rng;
 
-use super::{past, typed, Actor, Workload};
+use super::{Actor, Workload, past, typed};
 use crate::{etcd_client::Reply, record::Line};
 
 /// Clients meet on so many keys at a time.

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
 use keelstone_checkers::{
-    set::{check, Call, Operation},
     Event, Violation,
+    set::{Call, Operation, check},
 };
 use keelstone_workloads::requests::{prefix, put, revision, text};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{ending, typed, Actor, Workload};
+use super::{Actor, Workload, ending, typed};
 use crate::{
     etcd_client::Reply,
     record::{Class, Line},

@@ -13,7 +13,7 @@ use keelstone_workloads::requests::{get, put, revision};
 use serde::{Deserialize, Serialize};
 use tokio::{task::JoinHandle, time::Instant};
 
-use super::{typed, Actor};
+use super::{Actor, typed};
 use crate::{
     cluster::Cluster,
     constants::HEAL_TIME_MAX,

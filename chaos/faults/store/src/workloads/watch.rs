@@ -9,15 +9,16 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
-use keelstone_checkers::{watch, Event, Violation};
+use keelstone_checkers::{Event, Violation, watch};
 use keelstone_etcd_api::pb;
 use keelstone_workloads::requests::{range_end, text};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    Actor, Workload,
     standing::{self, StandingWatches},
-    typed, Actor, Workload,
+    typed,
 };
 use crate::{
     cluster::Cluster,

@@ -6,11 +6,11 @@ use super::{run::Run, store_leader::ELECTED};
 use crate::{
     failure::Outcome,
     machines::{
+        Fault,
         hedge::StoreClient,
-        lease::{holder, LEASES},
+        lease::{LEASES, holder},
         takeover::Observer,
         workload::{all_replicas_bound, populate},
-        Fault,
     },
 };
 

@@ -4,8 +4,8 @@
 //! Keelstone's masters lose the answers by a perturbation plan; kube-controller-manager gets a proxy that loses them.
 
 use std::sync::{
-    atomic::{AtomicUsize, Ordering},
     Arc,
+    atomic::{AtomicUsize, Ordering},
 };
 
 use http::Method;
@@ -24,9 +24,9 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::Connection,
     machines::{
-        watch::Watch,
-        workload::{collection, create, create_namespace, deployment, deployments, name_of, replicas_of, PROBE},
         Machines,
+        watch::Watch,
+        workload::{PROBE, collection, create, create_namespace, deployment, deployments, name_of, replicas_of},
     },
 };
 

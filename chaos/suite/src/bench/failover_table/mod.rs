@@ -20,7 +20,7 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
-use futures::{stream, StreamExt};
+use futures::{StreamExt, stream};
 use keelstone_bench::report::replace_table;
 use keelstone_chaos_bed::{interrupt::until_interrupted, isolation};
 use record::Record;

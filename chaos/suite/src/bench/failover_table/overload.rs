@@ -14,9 +14,9 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::{Connection, Endpoint},
     machines::{
-        lease::{holder, LEASES},
-        workload::{collection, config_map, create, create_namespace, deployment, deployments, PROBE},
         Machines, Process, RECOVERY_MAX,
+        lease::{LEASES, holder},
+        workload::{PROBE, collection, config_map, create, create_namespace, deployment, deployments},
     },
     report::eventually,
 };

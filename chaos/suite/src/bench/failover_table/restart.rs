@@ -7,14 +7,14 @@ use std::{
 
 use futures::future::join_all;
 use http::Method;
-use tokio::time::{interval, sleep, MissedTickBehavior};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::{run::Run, table::time};
 use crate::{
     constants::REQUEST_MAX,
     failure::{Failure, Outcome},
     http_client::{Connection, Endpoint},
-    machines::workload::{collection, config_map, create_namespace, PROBE},
+    machines::workload::{PROBE, collection, config_map, create_namespace},
 };
 
 pub const REQUESTS: &str = "requests";

@@ -7,19 +7,19 @@ use std::{
 };
 
 use super::{
-    holder, lost_answer, name, overload,
+    FailoverTableArguments, holder, lost_answer, name, overload,
     record::Record,
     restart,
     scenario::{Scenario, System},
     store_leader,
     table::time,
-    worker, FailoverTableArguments,
+    worker,
 };
 use crate::{
     failure::{Failure, Outcome},
     machines::{
-        kubernetes::{program, Kubernetes},
         Fault, Layout, Machines,
+        kubernetes::{Kubernetes, program},
     },
 };
 

@@ -8,9 +8,9 @@ use super::run::Run;
 use crate::{
     failure::{Failure, Outcome},
     machines::{
-        hedge::{ApiClient, StoreClient},
-        workload::{collection, config_map, create_namespace, PROBE},
         Fault, RECOVERY_MAX,
+        hedge::{ApiClient, StoreClient},
+        workload::{PROBE, collection, config_map, create_namespace},
     },
     report::eventually,
     writer::Writer,

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{
     io::AsyncReadExt,
     net::TcpStream,
@@ -16,10 +16,10 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::{Connection, Endpoint},
     machines::{
+        Fault, RECOVERY_MAX,
         hedge::first_success,
         watch::Watch,
-        workload::{collection, create, create_namespace, deployment, deployments, PROBE},
-        Fault, RECOVERY_MAX,
+        workload::{PROBE, collection, create, create_namespace, deployment, deployments},
     },
     report::eventually,
     story::items,
@@ -116,7 +116,9 @@ async fn all_endpoints_ready(api: &Endpoint) -> Outcome<()> {
 }
 
 fn slices() -> String {
-    format!("/apis/discovery.k8s.io/v1/namespaces/{PROBE}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{PROBE}")
+    format!(
+        "/apis/discovery.k8s.io/v1/namespaces/{PROBE}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{PROBE}"
+    )
 }
 
 /// The nodes of an EndpointSlice's ready endpoints.

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use http::Method;
 use serde_json::json;
-use tokio::time::{interval, MissedTickBehavior};
+use tokio::time::{MissedTickBehavior, interval};
 
-use super::{deployment, ready_replicas, sum, Scale, STEP_MAX};
+use super::{STEP_MAX, Scale, deployment, ready_replicas, sum};
 use crate::{
     failure::{Failure, Outcome},
     machines::workload::{create, create_namespace},

@@ -11,8 +11,8 @@ use clap::Args;
 use http::Method;
 use keelstone_agent::constants::PODS_MAX;
 use keelstone_bench::{report::Table, usage::cpu_time};
-use keelstone_chaos_bed::{shell, Launch};
-use serde_json::{json, Value};
+use keelstone_chaos_bed::{Launch, shell};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
@@ -20,9 +20,9 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::Connection,
     machines::{
-        lease::LEASES,
-        workload::{collection, create, create_namespace, deployments, PROBE},
         Machines, Peers, Process,
+        lease::LEASES,
+        workload::{PROBE, collection, create, create_namespace, deployments},
     },
     story::items,
 };

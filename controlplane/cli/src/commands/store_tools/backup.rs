@@ -2,8 +2,8 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use keelstone_backup::{
-    archive::{read_progress, Folder, Progress, Recorder, RecorderOptions},
-    constants::{FULLS_KEPT, FULL_INTERVAL},
+    archive::{Folder, Progress, Recorder, RecorderOptions, read_progress},
+    constants::{FULL_INTERVAL, FULLS_KEPT},
 };
 use keelstone_env::Env;
 use tokio::sync::watch;

@@ -3,7 +3,7 @@ use std::{path::PathBuf, sync::Arc};
 use clap::Args;
 use keelstone_backup::{
     archive::MvccSource,
-    etcd::{save, status, About, EtcdFile},
+    etcd::{About, EtcdFile, save, status},
 };
 use keelstone_env::Env;
 use keelstone_mvcc::{Mvcc, MvccOptions};

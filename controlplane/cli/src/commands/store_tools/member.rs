@@ -2,7 +2,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use keelstone_env::Env;
-use keelstone_store_server::{has_log, AddedMember, MemberAdmin};
+use keelstone_store_server::{AddedMember, MemberAdmin, has_log};
 
 use super::client::ClientFlags;
 use crate::{commands::store::log_dir, failure::Failure};

@@ -2,7 +2,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
 use keelstone_env::Env;
-use keelstone_store_server::{plan_recovery, recover, Recovery};
+use keelstone_store_server::{Recovery, plan_recovery, recover};
 
 use crate::{
     commands::store::{log_dir, open_engine},
@@ -53,7 +53,9 @@ fn say(found: &Recovery) {
     for (id, name) in &found.left_behind {
         println!("left behind: {id:x} {}", super::named(name));
     }
-    println!("LOST: whatever the cluster acknowledged after entry {last_index} or after term {last_term}. Clients may have seen it.");
+    println!(
+        "LOST: whatever the cluster acknowledged after entry {last_index} or after term {last_term}. Clients may have seen it."
+    );
     if found.committed_index < found.last_index {
         let first = found.committed_index + 1;
         println!("Entries {first} to {} may never have been acknowledged; they are kept.", found.last_index);

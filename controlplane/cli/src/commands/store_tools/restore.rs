@@ -5,15 +5,15 @@ use std::{
 
 use clap::{ArgGroup, Args};
 use keelstone_backup::{
-    archive::{parse_time, Target},
+    archive::{Target, parse_time},
     etcd::Epoch,
 };
 use keelstone_env::Env;
-use keelstone_store_server::{flags::table, Restore, StoreConfig};
+use keelstone_store_server::{Restore, StoreConfig, flags::table};
 
 use crate::{
     commands::{
-        backup::{is_url, BucketArguments},
+        backup::{BucketArguments, is_url},
         heading,
         store::{initial_members, open_engine},
     },

@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use keelstone_backup::etcd::{save, status, EtcdFile, SnapshotStatus};
+use keelstone_backup::etcd::{EtcdFile, SnapshotStatus, save, status};
 use keelstone_env::Env;
 
 use super::{client::ClientFlags, restore};

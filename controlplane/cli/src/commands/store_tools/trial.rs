@@ -8,7 +8,7 @@ use keelstone_store_client::EtcdKv;
 
 use super::client::ClientFlags;
 use crate::{
-    commands::backup::{scratch, BucketArguments},
+    commands::backup::{BucketArguments, scratch},
     failure::Failure,
 };
 

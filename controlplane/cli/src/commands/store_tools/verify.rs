@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use keelstone_backup::{
     archive::{self, Folder, SegmentReader},
-    etcd::{status, EtcdFile},
+    etcd::{EtcdFile, status},
 };
 use keelstone_env::Env;
 use keelstone_mvcc::{Mvcc, MvccOptions};
@@ -11,7 +11,7 @@ use keelstone_mvcc::{Mvcc, MvccOptions};
 use super::trial::temporary_dir;
 use crate::{
     commands::{
-        backup::{is_url, BucketArguments},
+        backup::{BucketArguments, is_url},
         store::open_engine,
     },
     failure::Failure,
@@ -144,11 +144,7 @@ fn member(env: &Env, data_dir: &Path, store_dir: &Path) -> Result<Vec<String>, V
         Ok(line) => lines.push(line),
         Err(error) => faults.push(error),
     }
-    if faults.is_empty() {
-        Ok(lines)
-    } else {
-        Err(faults)
-    }
+    if faults.is_empty() { Ok(lines) } else { Err(faults) }
 }
 
 fn engine(data_dir: &Path) -> Result<String, String> {

@@ -2,15 +2,14 @@
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use serde_json::{json, Value};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
-    api,
-    common::{eventually, fails, ok, Running},
+    MACHINES, api,
+    common::{Running, eventually, fails, ok},
     site::Site,
-    MACHINES,
 };
 
 const MASTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/kubeadm/master");

@@ -16,8 +16,8 @@ use tokio::{runtime::Runtime, task::JoinSet};
 
 use super::{create, metric, put, server::S3Server, store, with_backup};
 use crate::{
-    common::{Running, KEELSTONE},
-    load::{print_latencies, LATENCIES_HEAD},
+    common::{KEELSTONE, Running},
+    load::{LATENCIES_HEAD, print_latencies},
     masters::Cluster,
 };
 

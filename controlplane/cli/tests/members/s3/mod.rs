@@ -9,15 +9,15 @@ use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_store_client::{EtcdKv, GrpcKv};
 use nix::sys::signal::Signal;
-use server::{write_credentials, S3Server, ACCESS_KEY, SECRET, URL};
+use server::{ACCESS_KEY, S3Server, SECRET, URL, write_credentials};
 use tempfile::TempDir;
-use time::{format_description::well_known::Rfc3339, OffsetDateTime};
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 use tokio::runtime::Runtime;
 
 use crate::{
-    common::{eventually, fails, ok, run, Running, KEELSTONE, TIME_MAX},
+    common::{KEELSTONE, Running, TIME_MAX, eventually, fails, ok, run},
     load::store,
-    masters::{replace_value, words, Cluster, CONFIG_MAPS},
+    masters::{CONFIG_MAPS, Cluster, replace_value, words},
 };
 
 const NAMES: [&str; 3] = ["m1", "m2", "m3"];

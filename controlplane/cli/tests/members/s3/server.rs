@@ -15,7 +15,7 @@ use keelstone_offsite::{Authorities, Bucket, CredentialSource, Object, S3Bucket,
 use tokio::runtime::Runtime;
 
 use crate::{
-    common::{eventually, free_address, Running},
+    common::{Running, eventually, free_address},
     masters::Cluster,
 };
 

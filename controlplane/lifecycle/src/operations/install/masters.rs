@@ -2,15 +2,15 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use futures::{stream::FuturesUnordered, StreamExt};
+use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::time::timeout;
 
 use crate::{
+    Error, Host, Identity, JOIN_PORT,
     offline::Kit,
     operations::{installation::keys_of, wait::retry},
-    protocol::{call, Call, Welcome},
+    protocol::{Call, Welcome, call},
     record::Settings,
-    Error, Host, Identity, JOIN_PORT,
 };
 
 /// How long the masters have to answer before a machine goes on without them.

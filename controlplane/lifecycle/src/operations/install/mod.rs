@@ -16,14 +16,14 @@ use super::{
     wait::{self, retry},
 };
 use crate::{
+    Error, Host, Identity, Role,
     layout::{ENCRYPTION, RECOVERY_KEY},
     master::MasterKeys,
-    offline::{Kit, Start, KIT},
-    pki::{subjects, Pki},
+    offline::{KIT, Kit, Start},
+    pki::{Pki, subjects},
     record::Settings,
     refuse,
     worker::WorkerKeys,
-    Error, Host, Identity, Role,
 };
 
 /// How long a master that has its data may take to be ready.

@@ -1,20 +1,20 @@
 //! Decides what an installation will do, without changing the machine.
 
-use super::{masters::Masters, Installation};
+use super::{Installation, masters::Masters};
 use crate::{
+    Error, Host, Identity, Role,
     layout::ENCRYPTION,
     master::MasterKeys,
-    offline::{Kit, Start, KIT},
+    offline::{KIT, Kit, Start},
     operations::installation::{check_cluster, has_data, keys_of},
     pki::Pki,
     record::{
-        store::{Seal, RECORD},
-        tickets::Network,
         Record,
+        store::{RECORD, Seal},
+        tickets::Network,
     },
     refuse,
     worker::WorkerKeys,
-    Error, Host, Identity, Role,
 };
 
 /// The kit of the last installation in this role.
@@ -91,7 +91,7 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
             return refuse(format!(
                 "{name} was a master and has lost its keys: run `keelstone machines --replace {name}` and copy its \
                  directory again, or run `keelstone remove {name}` on a master and let it join"
-            ))
+            ));
         }
     };
     if let Some(keys) = master.as_ref().filter(|_| own.is_none() && !pki.has(RECORD)) {

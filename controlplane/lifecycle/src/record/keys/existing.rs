@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use keelstone_access::authn::TokenKeys;
 use x509_parser::{pem::Pem, prelude::FromDer, revocation_list::CertificateRevocationList};
 
 use super::{Generation, Issued, Keys, Signer};
 use crate::{
-    pki::{first_certificate, Authority, Pki},
     Error,
+    pki::{Authority, Pki, first_certificate},
 };
 
 impl Keys {

@@ -4,7 +4,7 @@ use std::{future::Future, time::Duration};
 
 use tonic::{Code, Response, Status};
 
-use super::{pb, CriRuntime, RuntimeError};
+use super::{CriRuntime, RuntimeError, pb};
 use crate::constants::{CRI_CALL_S_MAX, CRI_QUICK_CALL_S_MAX};
 
 pub(super) const QUICK_CALL: Duration = Duration::from_secs(CRI_QUICK_CALL_S_MAX);

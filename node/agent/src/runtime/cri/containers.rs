@@ -5,10 +5,10 @@ use std::path::Path;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::{
-    bare,
+    CriRuntime, Earlier, bare,
     calls::{CALL, QUICK_CALL},
     messages::{self, ImageUser},
-    pb, CriRuntime, Earlier,
+    pb,
 };
 use crate::{
     cgroups,

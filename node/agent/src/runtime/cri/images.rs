@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 
 use super::{
-    calls::{error, gone_is_fine, CALL, QUICK_CALL},
+    CriRuntime, RuntimeError,
+    calls::{CALL, QUICK_CALL, error, gone_is_fine},
     messages::image_spec,
-    pb, CriRuntime, RuntimeError,
+    pb,
 };
 use crate::{
     images::{Credential, Image, ImageStore, Mirror},

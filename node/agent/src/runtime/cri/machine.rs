@@ -4,7 +4,7 @@ use std::path::Path;
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 
-use super::{calls::QUICK_CALL, pb, CriRuntime, RuntimeError};
+use super::{CriRuntime, RuntimeError, calls::QUICK_CALL, pb};
 use crate::cgroups::{self, Driver};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ fn lacking(pod: &Pod, features: Option<&Features>, has_app_armor: bool) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -24,13 +24,13 @@ pub mod pb {
 use std::{path::PathBuf, time::Duration};
 
 use async_trait::async_trait;
-use calls::{error, gone_is_fine, ready, CALL, QUICK_CALL};
+use calls::{CALL, QUICK_CALL, error, gone_is_fine, ready};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelstone_env::Env;
 use machine::Machine;
 use pb::{image_service_client::ImageServiceClient, runtime_service_client::RuntimeServiceClient};
 use tokio::sync::OnceCell;
-use tonic::{transport::Channel, Code};
+use tonic::{Code, transport::Channel};
 use watcher::StatusCache;
 
 use super::{

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    calls::{gone_is_fine, listed, QUICK_CALL},
+    CriRuntime,
+    calls::{QUICK_CALL, gone_is_fine, listed},
     messages, pb,
     watcher::{self, ContainerKey},
-    CriRuntime,
 };
 use crate::runtime::{ContainerPhase, ContainerState, PodIdentity, Runtime, RuntimeError, SandboxState};
 

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::{
-    calls::{gone_is_fine, CALL},
-    messages, pb, CriRuntime, Earlier,
+    CriRuntime, Earlier,
+    calls::{CALL, gone_is_fine},
+    messages, pb,
 };
 use crate::{
     cgroups::{self, PodCgroup},

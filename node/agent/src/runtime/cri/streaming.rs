@@ -3,7 +3,7 @@
 use http::{HeaderValue, Uri};
 use keelstone_env::BoxedIo;
 
-use super::{bare, calls::QUICK_CALL, pb, CriRuntime};
+use super::{CriRuntime, bare, calls::QUICK_CALL, pb};
 use crate::runtime::{RuntimeError, StreamRequest, StreamServer};
 
 impl CriRuntime {

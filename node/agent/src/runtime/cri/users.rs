@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::Mutex;
 
-use super::{messages, pb, CriRuntime, RuntimeError};
+use super::{CriRuntime, RuntimeError, messages, pb};
 use crate::{
     constants::{USER_IDS_PER_POD, USER_RANGES_MAX},
     runtime::SandboxSpec,

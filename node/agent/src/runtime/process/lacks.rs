@@ -86,7 +86,7 @@ fn lacks_of_container(spec: &PodSpec, container: &Container) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -29,8 +29,8 @@ use async_trait::async_trait;
 use keelstone_env::Env;
 use nix::{
     sys::{
-        signal::{kill, Signal},
-        stat::{umask, Mode},
+        signal::{Signal, kill},
+        stat::{Mode, umask},
     },
     unistd::Pid,
 };
@@ -90,11 +90,7 @@ impl ProcessRuntime {
     fn dir(&self, id: &str) -> Result<PathBuf, RuntimeError> {
         let path = id.strip_prefix(SCHEME).filter(|p| !p.contains("..") && !p.starts_with('/'));
         let path = self.root.join(path.ok_or_else(|| RuntimeError::NotFound(id.to_owned()))?);
-        if path.is_dir() {
-            Ok(path)
-        } else {
-            Err(RuntimeError::NotFound(id.to_owned()))
-        }
+        if path.is_dir() { Ok(path) } else { Err(RuntimeError::NotFound(id.to_owned())) }
     }
 
     fn now_unix_ns(&self) -> i64 {

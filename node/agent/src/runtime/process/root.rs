@@ -6,8 +6,8 @@ use std::{
 };
 
 use nix::{
-    mount::{mount as mount_at, MsFlags},
-    sys::statvfs::{statvfs, FsFlags},
+    mount::{MsFlags, mount as mount_at},
+    sys::statvfs::{FsFlags, statvfs},
 };
 
 use super::{

@@ -18,16 +18,16 @@ use std::{
 };
 
 use nix::{
-    mount::{mount, MsFlags},
-    sched::{setns, unshare, CloneFlags},
+    mount::{MsFlags, mount},
+    sched::{CloneFlags, setns, unshare},
     sys::stat::umask,
-    unistd::{chdir, chroot, setgid, setgroups, setuid, Gid, Uid},
+    unistd::{Gid, Uid, chdir, chroot, setgid, setgroups, setuid},
 };
 
 use super::{
-    is_rootless,
+    USUAL_UMASK, is_rootless,
     record::{self, ContainerRecord, Exit, Process, Started},
-    root, USUAL_UMASK,
+    root,
 };
 use crate::constants::LOG_LINE_BYTES_MAX;
 

@@ -3,8 +3,8 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::{
-    headers::{Compressor, Decompressor},
     Headers, SpdyError,
+    headers::{Compressor, Decompressor},
 };
 use crate::constants::SPDY_CONTROL_BYTES_MAX;
 

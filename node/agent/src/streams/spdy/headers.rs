@@ -2,7 +2,7 @@
 
 use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress};
 
-use super::{dictionary::dictionary, SpdyError};
+use super::{SpdyError, dictionary::dictionary};
 use crate::constants::SPDY_HEADER_BYTES_MAX;
 
 /// Names in lower case, with their values.

@@ -9,14 +9,14 @@ use std::cell::RefCell;
 
 use keelstone_machinery::{codec, meta, patch, testing::Choices};
 use rand::{
+    SeedableRng,
     distr::{Alphanumeric, SampleString},
     rngs::SmallRng,
-    SeedableRng,
 };
 use serde_json::Value;
 
 use self::server::{Kind, Server, TABLE};
-use crate::{input, json, Target};
+use crate::{Target, input, json};
 
 pub const TARGET: Target = Target {
     name: "write",

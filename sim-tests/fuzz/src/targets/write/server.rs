@@ -6,10 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{header, Request};
+use http::{Request, header};
 use http_body_util::BodyExt;
 use keelstone_access::User;
-use keelstone_apiserver::{parsers::percent_encode, ApiServer, ApiServerConfig, LocalService};
+use keelstone_apiserver::{ApiServer, ApiServerConfig, LocalService, parsers::percent_encode};
 use keelstone_etcd_api::pb;
 use keelstone_machinery::{
     codec,
@@ -17,9 +17,9 @@ use keelstone_machinery::{
     meta, testing,
 };
 use keelstone_registry::Resource;
-use keelstone_storage::{testing::MemoryKv, EtcdStorage, Freshness, Storage, StorageConfig, StoreAccess};
+use keelstone_storage::{EtcdStorage, Freshness, Storage, StorageConfig, StoreAccess, testing::MemoryKv};
 use keelstone_store_client::EtcdKv;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{runtime::Runtime, time::sleep};
 
 use crate::sandbox;

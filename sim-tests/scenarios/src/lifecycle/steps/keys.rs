@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use keelstone_apiserver::Encryption;
 use keelstone_checkers::{
-    truthful::{Health, Trouble},
     Violation,
+    truthful::{Health, Trouble},
 };
 use keelstone_client::{ClientError, DynamicObject};
 use keelstone_env::{ClientTls, Random};
 use keelstone_lifecycle::{
-    encryption, layout::ENCRYPTION, master::MasterKeys, operations, pki::Pki, plan::API_PORT, Error, Role,
+    Error, Role, encryption, layout::ENCRYPTION, master::MasterKeys, operations, pki::Pki, plan::API_PORT,
 };
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::json;
@@ -19,12 +19,12 @@ use super::troubles::STATUS_LAG_MAX;
 use crate::{
     constants::LIVENESS_TIME_MAX,
     lifecycle::{
+        COMMANDS,
         machine::Machine,
         now,
         operator::{Checked, Operator},
         shell::Shell,
         stolen::Stolen,
-        COMMANDS,
     },
 };
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use keelstone_checkers::{restored::Moment, Violation};
+use keelstone_checkers::{Violation, restored::Moment};
 use keelstone_env::Random;
 use keelstone_lifecycle::{
+    Role,
     master::MasterKeys,
-    operations::{self, default_ttl, JoinRequest, Wanted},
+    operations::{self, JoinRequest, Wanted, default_ttl},
     plan::PlanRequest,
     record::Revoked,
-    Role,
 };
 use serde_json::json;
 use tokio::time::sleep;
@@ -17,14 +17,13 @@ use tokio::time::sleep;
 use crate::{
     constants::LIVENESS_TIME_MAX,
     lifecycle::{
-        address,
+        COMMANDS, MASTERS, SPARE, VIRTUAL_IP, WORKERS, address,
         machine::Machine,
         now,
         operator::{Checked, Operator},
         shell::Shell,
         stolen::Stolen,
         user::SECRETS,
-        COMMANDS, MASTERS, SPARE, VIRTUAL_IP, WORKERS,
     },
 };
 

@@ -4,18 +4,18 @@ use std::{path::Path, time::Duration};
 
 use keelstone_backup::archive::Target;
 use keelstone_checkers::{
+    Violation,
     epochs::Acknowledged,
     restored::{self, Moment},
     truthful::{Health, Trouble},
-    Violation,
 };
 use keelstone_env::WallClock;
 use keelstone_lifecycle::{
+    Role,
     layout::BACKUP_DIR,
     operations::{self, RestoreRequest, Source, Wanted},
     plan::API_PORT,
     record::store::Seal,
-    Role,
 };
 use keelstone_offsite::Remote;
 use keelstone_world::FolderCopy;
@@ -26,14 +26,14 @@ use crate::{
     constants::CLOCK_SKEW_MS_MAX,
     faults::{Fault, Kind, Network},
     lifecycle::{
+        COMMANDS, TICK,
         bucket::PREFIX,
         machine::Machine,
         master::UPLOAD_INTERVAL,
         now,
         operator::{Checked, Operator},
         shell::Shell,
-        user::{Era, CONFIG_MAPS},
-        COMMANDS, TICK,
+        user::{CONFIG_MAPS, Era},
     },
     simulation::Wish,
 };

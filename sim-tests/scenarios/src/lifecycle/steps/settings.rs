@@ -5,20 +5,20 @@ use std::path::{Path, PathBuf};
 use keelstone_checkers::Violation;
 use keelstone_env::Random;
 use keelstone_lifecycle::{
-    config::{ClusterConfig, Section, FINALIZE_UPGRADE, INGRESS, KEYS},
+    Role,
+    config::{ClusterConfig, FINALIZE_UPGRADE, INGRESS, KEYS, Section},
     layout::CONFIG_DIR,
     master::{ConfigReader, MasterKeys},
     pki::subjects::ingress_file,
-    Role,
 };
 use serde_json::Value;
 
 use crate::{
     constants::LIVENESS_TIME_MAX,
     lifecycle::{
+        COMMANDS, SETTINGS,
         machine::Machine,
         operator::{Checked, Operator},
-        COMMANDS, SETTINGS,
     },
 };
 

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use keelstone_checkers::{truthful, Violation};
+use keelstone_checkers::{Violation, truthful};
 use keelstone_env::Random;
 use keelstone_lifecycle::{
-    config::{ClusterConfig, FINALIZE_UPGRADE, RELEASE},
     Role,
+    config::{ClusterConfig, FINALIZE_UPGRADE, RELEASE},
 };
 use tokio::time::sleep;
 
@@ -18,9 +18,9 @@ use crate::{
     constants::LIVENESS_TIME_MAX,
     faults::{Kind, Step},
     lifecycle::{
+        ROLLBACK,
         machine::Machine,
         operator::{Checked, Operator},
-        ROLLBACK,
     },
 };
 

@@ -2,17 +2,17 @@
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
-use keelstone_checkers::{growth, Violation};
-use keelstone_lifecycle::{layout::BACKUP_DIR, master::MasterKeys, Role};
+use keelstone_checkers::{Violation, growth};
+use keelstone_lifecycle::{Role, layout::BACKUP_DIR, master::MasterKeys};
 use tokio::time::sleep;
 
 use super::machines::CERTIFICATE_LIFETIME_S;
 use crate::{
     constants::LIVENESS_TIME_MAX,
     lifecycle::{
+        RENEWAL,
         bucket::PREFIX,
         operator::{Checked, Operator},
-        RENEWAL,
     },
 };
 

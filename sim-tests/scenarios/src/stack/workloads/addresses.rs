@@ -5,19 +5,17 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use keelstone_checkers::{
-    exclusive,
-    objects::{is_so, text, Change},
-    Violation,
+    Violation, exclusive,
+    objects::{Change, is_so, text},
 };
 use keelstone_client::{ClientResult, DynamicObject, Object};
 use keelstone_env::Random;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    odd,
-    tenant::{object, Tenant},
-    Workload,
+    Workload, odd,
+    tenant::{Tenant, object},
 };
 use crate::stack::Scenario;
 

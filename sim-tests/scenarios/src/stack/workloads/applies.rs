@@ -6,16 +6,16 @@ use std::{
     time::Duration,
 };
 
-use keelstone_checkers::{objects::Change, Violation};
+use keelstone_checkers::{Violation, objects::Change};
 use keelstone_client::{Client, ClientResult, DynamicObject, Patch, PatchOptions};
 use keelstone_env::Random;
 use keelstone_world::SeededRandom;
-use serde_json::{json, Map, Value};
+use serde_json::{Map, Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    web::{api, count},
     Workload,
+    web::{api, count},
 };
 use crate::{effort::Effort, stack::Scenario};
 

@@ -1,16 +1,15 @@
 //! A pod that moves from node to node with a storage driver's volume. Its user also plays the driver's attacher, and a slow one.
 
 use async_trait::async_trait;
-use keelstone_checkers::{exclusive, objects::Change, Violation};
+use keelstone_checkers::{Violation, exclusive, objects::Change};
 use keelstone_client::{ClientResult, DynamicObject, Object, Patch, PatchOptions};
 use keelstone_env::Random;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
 use super::{
-    odd,
-    tenant::{object, with_pods, Tenant},
-    Workload,
+    Workload, odd,
+    tenant::{Tenant, object, with_pods},
 };
 use crate::stack::Scenario;
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::StreamExt;
-use keelstone_checkers::{rewind::Newest, watch::Observed, Call, Event, History, Operation, Outcome};
+use keelstone_checkers::{Call, Event, History, Operation, Outcome, rewind::Newest, watch::Observed};
 use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicApi, DynamicObject, ListOptions, Object, Patch,
     PatchOptions, WatchEvent, WatchOptions,
@@ -19,12 +19,12 @@ use keelstone_world::SeededRandom;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use super::{restarts, Workload};
+use super::{Workload, restarts};
 use crate::{
     clock::moment_us,
     effort::Effort,
     simulation::Shared,
-    stack::{Scenario, MASTERS},
+    stack::{MASTERS, Scenario},
 };
 
 const USERS: u32 = 3;
@@ -100,11 +100,7 @@ pub fn judge(error: &ClientError) -> Outcome {
         ClientError::OutcomeUnknown(_) | ClientError::Decode(_) | ClientError::TooLarge(_) => false,
     };
     let error = error.to_string();
-    if certain {
-        Outcome::Failed { error }
-    } else {
-        Outcome::Unknown { error }
-    }
+    if certain { Outcome::Failed { error } } else { Outcome::Unknown { error } }
 }
 
 /// With the version that it must have, or none.

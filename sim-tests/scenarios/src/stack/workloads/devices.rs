@@ -2,15 +2,15 @@
 //! deletes pods, and taints the device of one node.
 
 use async_trait::async_trait;
-use keelstone_checkers::{exclusive, objects::Change, Violation};
+use keelstone_checkers::{Violation, exclusive, objects::Change};
 use keelstone_client::{ClientResult, DeleteOptions, Object};
 use keelstone_env::Random;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    tenant::{object, with_pods, within, Tenant},
     Workload,
+    tenant::{Tenant, object, with_pods, within},
 };
 use crate::stack::Scenario;
 

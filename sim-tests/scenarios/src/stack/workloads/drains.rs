@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keelstone_checkers::{budget, objects::Change, Violation};
+use keelstone_checkers::{Violation, budget, objects::Change};
 use keelstone_client::{ClientResult, DeleteOptions, Object};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
 use super::{
-    tenant::{object, with_pods, within, Tenant},
     Workload,
+    tenant::{Tenant, object, with_pods, within},
 };
-use crate::stack::{Scenario, MASTERS};
+use crate::stack::{MASTERS, Scenario};
 
 pub const NAME: &str = "drains";
 const BUDGETS: &str = "poddisruptionbudgets.policy";

@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
-use keelstone_checkers::{collection, objects::Change, Violation};
+use keelstone_checkers::{Violation, collection, objects::Change};
 use keelstone_client::{Client, ClientError, ClientResult, DeleteOptions, DynamicObject, ListOptions, Object};
 use keelstone_env::Random;
 use keelstone_world::SeededRandom;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    web::{api, count},
     Workload,
+    web::{api, count},
 };
 use crate::{effort::Effort, stack::Scenario};
 
@@ -47,11 +47,7 @@ struct Kind {
 
 impl Kind {
     fn api_version(self) -> String {
-        if self.group.is_empty() {
-            "v1".to_owned()
-        } else {
-            format!("{}/v1", self.group)
-        }
+        if self.group.is_empty() { "v1".to_owned() } else { format!("{}/v1", self.group) }
     }
 }
 

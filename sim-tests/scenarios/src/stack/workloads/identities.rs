@@ -10,7 +10,7 @@ use keelstone_world::SeededRandom;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use super::{web::count, Workload};
+use super::{Workload, web::count};
 use crate::{effort::Effort, stack::Scenario};
 
 /// Not where the pods of `web` are counted.

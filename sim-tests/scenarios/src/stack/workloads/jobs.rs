@@ -2,18 +2,17 @@
 
 use async_trait::async_trait;
 use keelstone_checkers::{
-    jobs,
-    objects::{is_finished, is_so, Change},
-    Violation,
+    Violation, jobs,
+    objects::{Change, is_finished, is_so},
 };
 use keelstone_client::{ClientResult, DeleteOptions, DynamicObject, Object};
 use keelstone_env::Random;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    tenant::{object, within, Tenant},
     Workload,
+    tenant::{Tenant, object, within},
 };
 use crate::stack::Scenario;
 

@@ -5,19 +5,19 @@ use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
 use keelstone_checkers::{
-    objects::{is_so, replay, text, Change, Write},
-    orphans, Violation,
+    Violation,
+    objects::{Change, Write, is_so, replay, text},
+    orphans,
 };
 use keelstone_client::{ClientResult, DynamicObject, Object};
 use keelstone_env::Random;
 use keelstone_machinery::meta;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    odd,
-    tenant::{object, Tenant},
-    Workload,
+    Workload, odd,
+    tenant::{Tenant, object},
 };
 use crate::stack::Scenario;
 

@@ -23,7 +23,7 @@ mod upkeep;
 pub mod web;
 
 use async_trait::async_trait;
-use keelstone_checkers::{objects::Change, Violation};
+use keelstone_checkers::{Violation, objects::Change};
 use keelstone_client::ClientResult;
 use tokio::task::JoinHandle;
 

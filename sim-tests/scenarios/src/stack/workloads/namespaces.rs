@@ -9,7 +9,7 @@ use keelstone_world::SeededRandom;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use super::{web::count, Workload};
+use super::{Workload, web::count};
 use crate::{effort::Effort, stack::Scenario};
 
 /// Every namespace of this user begins with this.

@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use keelstone_checkers::{
-    objects::{Change, ENVELOPE_BYTES},
     Outcome, Violation,
+    objects::{Change, ENVELOPE_BYTES},
 };
 use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicApi, DynamicObject, ListOptions, Object, Patch,
@@ -21,10 +21,10 @@ use keelstone_machinery::{
 use keelstone_storage::StorageConfig;
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};
 use keelstone_world::SeededRandom;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::{task::JoinHandle, time::Instant};
 
-use super::{web::count, Workload};
+use super::{Workload, web::count};
 use crate::{constants::LIVENESS_TIME_MAX, effort::Effort, simulation::Shared, stack::Scenario};
 
 pub const NAME: &str = "odd";
@@ -199,11 +199,7 @@ fn kind(resource: &ServedResource) -> GroupVersionKind {
 
 fn api(client: &Client, resource: &ServedResource) -> DynamicApi {
     let api = client.dynamic(&resource.gvr);
-    if resource.namespaced {
-        api.within(NAMESPACE)
-    } else {
-        api
-    }
+    if resource.namespaced { api.within(NAMESPACE) } else { api }
 }
 
 /// Everything that can be written and found again.

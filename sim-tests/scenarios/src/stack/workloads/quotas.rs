@@ -2,16 +2,16 @@
 //! Secrets that exist.
 
 use async_trait::async_trait;
-use keelstone_checkers::{objects::Change, quota, Violation};
+use keelstone_checkers::{Violation, objects::Change, quota};
 use keelstone_client::{ClientResult, DeleteOptions, DynamicObject, ListOptions, Object, ObjectList};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
 use super::{
-    tenant::{object, within, Tenant},
     Workload,
+    tenant::{Tenant, object, within},
 };
-use crate::stack::{Scenario, MASTERS};
+use crate::stack::{MASTERS, Scenario};
 
 pub const NAME: &str = "quotas";
 const COUNTED: &str = "secrets";

@@ -10,7 +10,7 @@ use keelstone_machinery::gvk::GroupVersionResource;
 
 use crate::{
     simulation::Stage,
-    stack::{Scenario, MASTERS},
+    stack::{MASTERS, Scenario},
 };
 
 /// It lives for up to this.

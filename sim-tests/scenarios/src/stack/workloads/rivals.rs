@@ -6,7 +6,7 @@ use std::time::Duration;
 use keelstone_client::{CancellationToken, Client, DynamicApi, LeaderConfig, Object, TcpOptions};
 use keelstone_env::Random;
 use keelstone_machinery::{
-    fence::{FencingToken, FENCE_ANNOTATION},
+    fence::{FENCE_ANNOTATION, FencingToken},
     gvk::GroupVersionResource,
 };
 use keelstone_runtime::run_when_leader;
@@ -14,7 +14,7 @@ use keelstone_scheduler::SchedulerConfig;
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::Workload;
-use crate::stack::{master, Scenario, CLIENT};
+use crate::stack::{CLIENT, Scenario, master};
 
 pub const NAME: &str = "rivals";
 pub const SCHEDULER: &str = "kube-scheduler";

@@ -9,7 +9,7 @@ use keelstone_client::{
 use keelstone_env::Random;
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_world::SeededRandom;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::stack::Scenario;
 

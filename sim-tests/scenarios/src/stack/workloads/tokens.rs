@@ -10,10 +10,10 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use super::{
-    tenant::{object, Tenant},
     Workload,
+    tenant::{Tenant, object},
 };
-use crate::stack::{master::client_tls, Scenario, API_PORT};
+use crate::stack::{API_PORT, Scenario, master::client_tls};
 
 pub const NAME: &str = "tokens";
 const THINK_MS_MAX: u64 = 3_000;

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use keelstone_checkers::{
-    objects::{is_so, replay, text, Change, Write},
     Violation,
+    objects::{Change, Write, is_so, replay, text},
 };
 use keelstone_client::{ClientResult, DeleteOptions, DynamicObject, Object};
 use keelstone_env::Random;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::{
-    tenant::{object, within, Tenant},
     Workload,
+    tenant::{Tenant, object, within},
 };
 use crate::stack::Scenario;
 

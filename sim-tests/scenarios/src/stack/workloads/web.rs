@@ -9,10 +9,10 @@ use keelstone_client::{
 use keelstone_env::Random;
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_world::SeededRandom;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::{configs::judge, Workload};
+use super::{Workload, configs::judge};
 use crate::{effort::Effort, plan::Knobs, stack::Scenario};
 
 pub const NAME: &str = "web";

@@ -4,19 +4,19 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    append_list::{self, Step, Txn},
     Ending, Violation,
+    append_list::{self, Step, Txn},
 };
 use keelstone_env::Random;
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};
 use keelstone_workloads::{
-    requests::{guarded, put, text},
     ListClient,
+    requests::{guarded, put, text},
 };
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{calls::ending, Clients, Looks, Workload};
+use super::{Clients, Looks, Workload, calls::ending};
 use crate::clock::moment_us;
 
 const CLIENTS: u32 = 3;

@@ -6,19 +6,19 @@ use std::{
 };
 
 use keelstone_checkers::{
-    bank::{self, Call, Operation},
     Ending, Event, Violation,
+    bank::{self, Call, Operation},
 };
 use keelstone_env::Random;
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};
 use keelstone_workloads::{
-    bank::{account, accounts, balances, open, transfer, ACCOUNTS, AMOUNT_MAX, PREFIX},
+    bank::{ACCOUNTS, AMOUNT_MAX, PREFIX, account, accounts, balances, open, transfer},
     requests::{prefix, revision},
 };
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{calls::ending, Clients, Looks, Workload};
+use super::{Clients, Looks, Workload, calls::ending};
 use crate::clock::moment_us;
 
 const CLIENTS: u32 = 2;

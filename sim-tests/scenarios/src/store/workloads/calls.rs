@@ -15,9 +15,5 @@ pub async fn read_all(kv: &GrpcKv, keys: &[String]) -> Result<(Vec<Option<mvccpb
 
 /// How a write that failed with this error ended.
 pub fn ending(error: &KvError) -> Ending {
-    if error.outcome_unknown() {
-        Ending::Unknown
-    } else {
-        Ending::Failed
-    }
+    if error.outcome_unknown() { Ending::Unknown } else { Ending::Failed }
 }

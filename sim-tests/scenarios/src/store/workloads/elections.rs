@@ -7,25 +7,25 @@ use std::{
 };
 
 use keelstone_checkers::{
+    Ending, Event, Violation,
     election::{self, Observed, Proclamation, Term},
     lease::Step,
-    Ending, Event, Violation,
 };
 use keelstone_env::Random;
 use keelstone_etcd_api::v3electionpb::{
-    election_client::ElectionClient, CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest,
+    CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest, election_client::ElectionClient,
 };
 use keelstone_store_client::GrpcKv;
 use keelstone_workloads::requests::{revision, text};
 use keelstone_world::SeededRandom;
 use tokio::{
     task::JoinHandle,
-    time::{sleep, timeout, timeout_at, Instant},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{
-    leases::{grant, keep_alive},
     Clients, Workload,
+    leases::{grant, keep_alive},
 };
 use crate::clock::moment_us;
 

@@ -7,8 +7,8 @@ use std::{
 };
 
 use keelstone_checkers::{
-    lease::{self, Session, Step},
     Ending, Violation,
+    lease::{self, Session, Step},
 };
 use keelstone_env::Random;
 use keelstone_etcd_api::pb;
@@ -17,7 +17,7 @@ use keelstone_workloads::requests::{get, put};
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{calls::ending, Clients, Workload};
+use super::{Clients, Workload, calls::ending};
 use crate::clock::moment_us;
 
 const CLIENTS: u32 = 2;

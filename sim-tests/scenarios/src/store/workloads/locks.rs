@@ -6,9 +6,9 @@ use std::{
 };
 
 use keelstone_checkers::{
+    Ending, Violation,
     lease::Step,
     lock::{self, Session},
-    Ending, Violation,
 };
 use keelstone_env::Random;
 use keelstone_etcd_api::pb;
@@ -18,9 +18,9 @@ use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
 use super::{
+    Clients, Workload,
     calls::ending,
     leases::{grant, keep_alive},
-    Clients, Workload,
 };
 use crate::clock::moment_us;
 

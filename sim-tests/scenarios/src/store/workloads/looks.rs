@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    reads::{self, Look},
     Event, Violation,
+    reads::{self, Look},
 };
 use keelstone_etcd_api::{mvccpb, pb};
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};

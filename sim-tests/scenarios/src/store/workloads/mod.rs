@@ -20,13 +20,13 @@ use std::{sync::Arc, time::Duration};
 
 use keelstone_checkers::{Event, Outcome, Violation};
 use keelstone_env::{ChannelOptions, Env, Random};
-use keelstone_etcd_api::pb::{self, auth_client::AuthClient, AuthenticateRequest};
+use keelstone_etcd_api::pb::{self, AuthenticateRequest, auth_client::AuthClient};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions, KvError, User};
 use keelstone_world::SeededRandom;
 pub use leases::keep_alive;
 pub use looks::Looks;
 use tokio::task::JoinHandle;
-use tonic::{transport::Channel, Request};
+use tonic::{Request, transport::Channel};
 
 use crate::{
     constants::{LULL_PERIOD, STORE_CLIENT_PORT},

@@ -7,21 +7,21 @@ use std::{
 };
 
 use keelstone_checkers::{
+    Ending, Violation,
     lease::Step,
     lock::{self, Session},
-    Ending, Violation,
 };
 use keelstone_env::Random;
-use keelstone_etcd_api::v3lockpb::{lock_client::LockClient, LockRequest};
+use keelstone_etcd_api::v3lockpb::{LockRequest, lock_client::LockClient};
 use keelstone_store_client::GrpcKv;
 use keelstone_workloads::requests::{get, revision, text};
 use keelstone_world::SeededRandom;
 use tokio::{task::JoinHandle, time::timeout};
 
 use super::{
-    leases::grant,
-    locks::{hold, Claim},
     Clients, Workload,
+    leases::grant,
+    locks::{Claim, hold},
 };
 use crate::clock::moment_us;
 

@@ -9,7 +9,7 @@ use keelstone_workloads::requests::revision;
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{all_keys, Clients, Workload};
+use super::{Clients, Workload, all_keys};
 
 const THINK_MS_MAX: u64 = 400;
 /// So many revisions back is looked at most.

@@ -2,17 +2,17 @@
 
 use std::sync::{Arc, Mutex};
 
-use keelstone_checkers::{durability, linearizability, reads, Call, Event, History, Operation, Outcome, Violation};
+use keelstone_checkers::{Call, Event, History, Operation, Outcome, Violation, durability, linearizability, reads};
 use keelstone_env::Random;
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};
 use keelstone_workloads::{
-    registers::{compared, read, request, written, Request},
     RegisterClient,
+    registers::{Request, compared, read, request, written},
 };
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{judge, Clients, Looks, Workload};
+use super::{Clients, Looks, Workload, judge};
 use crate::clock::moment_us;
 
 const CLIENTS: u32 = 4;

@@ -9,17 +9,17 @@ use std::{
 
 use futures::StreamExt;
 use keelstone_checkers::{
-    retention::{self, Refusal},
     Violation,
+    retention::{self, Refusal},
 };
 use keelstone_env::Random;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};
 use keelstone_workloads::requests::{get, revision};
 use keelstone_world::SeededRandom;
 use tokio::{task::JoinHandle, time::timeout};
 
-use super::{all_keys, Clients, Workload, FIRST_KEY};
+use super::{Clients, FIRST_KEY, Workload, all_keys};
 use crate::{clock::moment_us, constants::CLOCK_SKEW_MS_MAX, log::watch_request, plan::Knobs};
 
 const READERS: u32 = 3;

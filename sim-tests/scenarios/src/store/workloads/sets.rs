@@ -3,15 +3,15 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    set::{self, Call, Operation},
     Ending, Violation,
+    set::{self, Call, Operation},
 };
 use keelstone_store_client::{EtcdKv, GrpcKv};
 use keelstone_workloads::requests::{prefix, put, revision, text};
 use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
-use super::{calls::ending, Clients, Workload};
+use super::{Clients, Workload, calls::ending};
 use crate::clock::moment_us;
 
 const CLIENTS: u32 = 2;

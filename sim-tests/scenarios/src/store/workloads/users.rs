@@ -8,14 +8,14 @@ use std::{
 };
 
 use keelstone_checkers::{
-    access::{self, Attempt, Change},
     Ending, Event, Violation,
+    access::{self, Attempt, Change},
 };
 use keelstone_env::Random;
 use keelstone_etcd_api::{
-    authpb::{permission::Type, Permission},
-    pb::{self, auth_client::AuthClient},
     ApiError,
+    authpb::{Permission, permission::Type},
+    pb::{self, auth_client::AuthClient},
 };
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError, User};
 use keelstone_workloads::requests::{get, put, revision};
@@ -24,9 +24,9 @@ use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
 };
-use tonic::{transport::Channel, Request, Status};
+use tonic::{Request, Status, transport::Channel};
 
-use super::{calls::ending, Clients, Workload};
+use super::{Clients, Workload, calls::ending};
 use crate::{clock::moment_us, plan::Knobs};
 
 /// Connections of the guest.

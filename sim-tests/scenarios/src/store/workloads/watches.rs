@@ -12,9 +12,9 @@ use std::{
 
 use futures::StreamExt;
 use keelstone_checkers::{
+    Event, Violation,
     watch::{self, Observed},
     watch_prev_kv::{self, WithPrev},
-    Event, Violation,
 };
 use keelstone_env::Random;
 use keelstone_etcd_api::pb;
@@ -23,14 +23,14 @@ use keelstone_world::SeededRandom;
 use tokio::{
     sync::mpsc,
     task::JoinHandle,
-    time::{sleep, sleep_until, Instant},
+    time::{Instant, sleep, sleep_until},
 };
 
-use super::{Clients, Workload, FIRST_KEY};
+use super::{Clients, FIRST_KEY, Workload};
 use crate::{
+    Plant,
     log::{self, watch_request},
     simulation::Shared,
-    Plant,
 };
 
 const ROAMING: u32 = 3;

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use keelstone_etcd_api::mvccpb::KeyValue;
 
 use super::{
+    History, Moment,
     files::Listing,
     index::Index,
     version::{Found, Kind},
-    History, Moment,
 };
-use crate::{constants::HISTORY_PAGE_BYTES_MAX, BackupError};
+use crate::{BackupError, constants::HISTORY_PAGE_BYTES_MAX};
 
 /// One change of a key. A creation has no `before`, and a deletion has no `after`.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,9 +7,9 @@ use std::{
 
 use super::index::Index;
 use crate::{
-    archive::{read_progress, Folder, Full, SegmentName},
-    constants::HISTORY_INDEXES_MAX,
     BackupError,
+    archive::{Folder, Full, SegmentName, read_progress},
+    constants::HISTORY_INDEXES_MAX,
 };
 
 /// The files at one moment, oldest first.

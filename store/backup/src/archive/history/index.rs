@@ -17,9 +17,9 @@ use super::{
     version::{Found, Source, Version},
 };
 use crate::{
-    archive::{timeline::Point, Folder, Full, SegmentHeader, SegmentName, SegmentReader},
-    etcd::EtcdFile,
     BackupError,
+    archive::{Folder, Full, SegmentHeader, SegmentName, SegmentReader, timeline::Point},
+    etcd::EtcdFile,
 };
 
 /// What a key costs in memory in addition to its bytes: its share of a tree node, and two allocations.

@@ -19,10 +19,10 @@ use self::{
     index::Index,
     version::Found,
 };
-use super::{format_time, plan::timeline, timeline::Point, Folder, SegmentName, SegmentReader};
+use super::{Folder, SegmentName, SegmentReader, format_time, plan::timeline, timeline::Point};
 use crate::{
-    constants::{HISTORY_INDEX_BYTES_MAX, HISTORY_PAGE_BYTES_MAX},
     BackupError,
+    constants::{HISTORY_INDEX_BYTES_MAX, HISTORY_PAGE_BYTES_MAX},
 };
 
 /// A revision, and when the backup received it, in milliseconds since 1970.

@@ -3,8 +3,8 @@
 use std::{
     path::{Path, PathBuf},
     sync::{
-        atomic::{AtomicBool, Ordering::Relaxed},
         Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
 
@@ -13,7 +13,7 @@ use keelstone_env::{DiskFile, OpenMode};
 use keelstone_etcd_api::mvccpb::KeyValue;
 use prost::{Enumeration, Message};
 
-use crate::{archive::Folder, BackupError};
+use crate::{BackupError, archive::Folder};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(super) enum Kind {

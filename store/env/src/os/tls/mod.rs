@@ -6,13 +6,13 @@ use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 use rustls::{
+    ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
     client::danger::ServerCertVerifier,
     crypto::CryptoProvider,
     server::NoServerSessionStorage,
     sign::{CertifiedKey, SingleCertAndKey},
-    ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
 };
-use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use self::{
@@ -227,11 +227,11 @@ fn identity(certificate: &CertificateDer<'_>) -> Option<Identity> {
 #[cfg(test)]
 mod tests {
     use rustls::{
-        crypto::ring::cipher_suite::{
-            TLS13_AES_128_GCM_SHA256 as OF_TLS13, TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 as AES_128,
-            TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256 as CHACHA20,
-        },
         SupportedCipherSuite,
+        crypto::ring::cipher_suite::{
+            TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 as AES_128,
+            TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256 as CHACHA20, TLS13_AES_128_GCM_SHA256 as OF_TLS13,
+        },
     };
 
     use super::*;

@@ -2,17 +2,17 @@
 
 use std::sync::{Arc, LazyLock};
 
-use p521::ecdsa::{signature::hazmat::PrehashVerifier, Signature, VerifyingKey};
+use p521::ecdsa::{Signature, VerifyingKey, signature::hazmat::PrehashVerifier};
 use ring::digest;
 use rustls::{
+    CertificateError, DigitallySignedStruct, Error, SignatureScheme,
     client::danger::HandshakeSignatureValid,
     crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms},
     server::ParsedCertificate,
-    CertificateError, DigitallySignedStruct, Error, SignatureScheme,
 };
 use rustls_pki_types::{
-    alg_id, AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
-    SubjectPublicKeyInfoDer,
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
+    alg_id,
 };
 use webpki::RawPublicKeyEntity;
 use x509_parser::prelude::{FromDer, X509Certificate};

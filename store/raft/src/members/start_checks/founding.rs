@@ -6,14 +6,14 @@ use keelstone_env::bug::{self, Bug};
 
 use super::poll;
 use crate::{
+    RaftError,
     core::Core,
     members::{
         describe::Description,
-        formation::{cluster_exists, judge, objection, Answer, Verdict},
+        formation::{Answer, Verdict, cluster_exists, judge, objection},
     },
     model::trace::Event,
     types::StoredMembership,
-    RaftError,
 };
 
 /// Waits until it is sure that this founder never took part before. False if the others have founded the cluster already.

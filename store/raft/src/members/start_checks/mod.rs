@@ -7,12 +7,12 @@ mod stale_log;
 
 use std::{
     future::Future,
-    sync::{atomic::Ordering, Arc},
+    sync::{Arc, atomic::Ordering},
 };
 
 pub(crate) use stale_log::leave_reused_term;
 
-use crate::{constants::FORMATION_INTERVAL, core::Core, members::succession::check_successors, RaftError};
+use crate::{RaftError, constants::FORMATION_INTERVAL, core::Core, members::succession::check_successors};
 
 pub(crate) async fn run(core: Arc<Core>) {
     match check(&core).await {

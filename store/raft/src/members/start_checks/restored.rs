@@ -1,7 +1,7 @@
 //! The first start after a restore or a recovery: the old cluster must have ended.
 
 use super::poll;
-use crate::{core::Core, members::describe::Description, RaftError};
+use crate::{RaftError, core::Core, members::describe::Description};
 
 /// Refuses the first start after a restore or a recovery while the old cluster has a leader.
 pub(super) async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
@@ -47,8 +47,7 @@ async fn find_old_cluster(core: &Core, addresses: &[String]) -> Option<String> {
 /// restored from the same backup. Waits until that is so, or until a majority is as new as this member.
 async fn is_restored_late(core: &Core) -> Result<bool, RaftError> {
     let (voters, own) = (core.logged_membership().voter_ids().count(), core.last_log_id()?);
-    let waits_for =
-        "a majority that was restored from the same backup, with the same --initial-cluster and token; an interrupted \
+    let waits_for = "a majority that was restored from the same backup, with the same --initial-cluster and token; an interrupted \
          recovery must be repeated";
     poll(waits_for, || async move {
         let (others, witnesses) =

@@ -3,10 +3,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{atomic::Ordering, PoisonError},
+    sync::{PoisonError, atomic::Ordering},
 };
 
 use crate::{
+    MemberInfo, RaftError,
     constants::FORMATION_INTERVAL,
     core::Core,
     members::{
@@ -16,8 +17,7 @@ use crate::{
     },
     model::{self, trace::Event},
     transport::convert,
-    types::{log_id, StoredMembership, Vote},
-    MemberInfo, RaftError,
+    types::{StoredMembership, Vote, log_id},
 };
 
 /// No member has this id: a vote for it closes a term to all candidates, and leaves it open to its leader.

@@ -5,14 +5,14 @@ use std::{
     future::poll_fn,
     io,
     sync::{Arc, Mutex, PoisonError},
-    task::{ready, Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use futures::{
-    future::{BoxFuture, Shared},
     FutureExt, SinkExt, StreamExt,
+    future::{BoxFuture, Shared},
 };
-use keelstone_env::{dial, Env, TlsConnector};
+use keelstone_env::{Env, TlsConnector, dial};
 use tokio::{
     io::AsyncWriteExt,
     sync::{mpsc, oneshot, watch},
@@ -21,8 +21,8 @@ use tokio::{
 use tonic::{Code, Status};
 
 use super::{
-    heartbeat::HeartbeatTimer, wire, Wire, CALLER_SILENCE_MAX, CALLS_QUEUED_MAX, CONNECT_TIME_MAX, GRPC_FALLBACK_TIME,
-    PREFACE,
+    CALLER_SILENCE_MAX, CALLS_QUEUED_MAX, CONNECT_TIME_MAX, GRPC_FALLBACK_TIME, PREFACE, Wire,
+    heartbeat::HeartbeatTimer, wire,
 };
 use crate::{
     pace::Pacer,

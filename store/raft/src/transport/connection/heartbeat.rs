@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::{bug::TimingBug, Env};
+use keelstone_env::{Env, bug::TimingBug};
 use tokio::time::Sleep;
 
 use super::HEARTBEAT_INTERVAL;

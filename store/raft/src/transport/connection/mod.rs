@@ -19,7 +19,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use caller::{never_connected, Destination, FramedConnection};
+pub(crate) use caller::{Destination, FramedConnection, never_connected};
 
 use std::time::Duration;
 

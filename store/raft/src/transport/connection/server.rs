@@ -1,21 +1,21 @@
 //! The server side of a framed connection.
 
 use std::{
-    future::{poll_fn, Future},
+    future::{Future, poll_fn},
     io,
-    task::{ready, Context, Poll},
+    task::{Context, Poll, ready},
 };
 
-use futures::{stream::FuturesUnordered, SinkExt, StreamExt};
+use futures::{SinkExt, StreamExt, stream::FuturesUnordered};
 use keelstone_env::{BoxedIo, Env, GrpcStream};
 use tokio::{io::AsyncReadExt, sync::watch};
 use tonic::Status;
 
-use super::{heartbeat::HeartbeatTimer, wire, Wire, CALLS_RUNNING_MAX, PREFACE, SERVER_SILENCE_MAX};
+use super::{CALLS_RUNNING_MAX, PREFACE, SERVER_SILENCE_MAX, Wire, heartbeat::HeartbeatTimer, wire};
 use crate::{
+    RaftNode,
     peer::{self, answer::Result as Outcome, call::Method},
     transport::service::PeerHandler,
-    RaftNode,
 };
 
 impl RaftNode {

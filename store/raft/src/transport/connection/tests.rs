@@ -9,18 +9,18 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::{mpsc, watch},
 };
-use tonic::{async_trait, Status};
+use tonic::{Status, async_trait};
 
 use super::{
+    GRPC_FALLBACK_TIME, PREFACE,
     caller::{Destination, FramedConnection},
     server::serve,
-    GRPC_FALLBACK_TIME, PREFACE,
 };
 use crate::{
+    Timing,
     pace::Pacer,
     peer::{self, answer::Result as Outcome, call::Method},
     transport::peers::never_sent,
-    Timing,
 };
 
 /// Connections whose other ends the test gets.

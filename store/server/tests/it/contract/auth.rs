@@ -1,13 +1,14 @@
 use keelstone_etcd_api::{
-    authpb,
+    ApiError, authpb,
     pb::{self, kv_client::KvClient},
-    v3electionpb as election, v3lockpb as lock, ApiError,
+    v3electionpb as election, v3lockpb as lock,
 };
 use tonic::Request;
 
 use super::{
-    client::{fails, get, put, said, Client},
-    holds, rows, same, Checked,
+    Checked,
+    client::{Client, fails, get, put, said},
+    holds, rows, same,
 };
 
 fn text(name: &str) -> String {

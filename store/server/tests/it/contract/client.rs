@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
+    ApiError,
     pb::{
         self, auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
         maintenance_client::MaintenanceClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
     v3electionpb::election_client::ElectionClient,
     v3lockpb::lock_client::LockClient,
-    ApiError,
 };
 use tokio::sync::mpsc;
-use tonic::{transport::Channel, Response, Status, Streaming};
+use tonic::{Response, Status, Streaming, transport::Channel};
 
 use super::provoked;
 use crate::common::Cluster;

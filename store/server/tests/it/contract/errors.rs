@@ -1,11 +1,12 @@
 use keelstone_etcd_api::{
-    pb::{self, request_op::Request as Op},
     ApiError,
+    pb::{self, request_op::Request as Op},
 };
 
 use super::{
-    client::{fails, get, put, Client},
-    holds, rows, Checked,
+    Checked,
+    client::{Client, fails, get, put},
+    holds, rows,
 };
 use crate::requests::delete;
 

@@ -1,10 +1,10 @@
 use keelstone_etcd_api::{
-    healthpb::{health_client::HealthClient, HealthCheckRequest},
+    healthpb::{HealthCheckRequest, health_client::HealthClient},
     pb::{self, request_op::Request as Op},
 };
 use tonic_reflection::pb::v1::{
-    server_reflection_client::ServerReflectionClient, server_reflection_request::MessageRequest,
-    server_reflection_response::MessageResponse, ServerReflectionRequest,
+    ServerReflectionRequest, server_reflection_client::ServerReflectionClient,
+    server_reflection_request::MessageRequest, server_reflection_response::MessageResponse,
 };
 
 use super::{

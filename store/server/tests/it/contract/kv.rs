@@ -1,10 +1,10 @@
 use keelstone_etcd_api::{
-    pb::{self, compare::TargetUnion, request_op::Request as Op, response_op::Response as OpResponse},
     ApiError,
+    pb::{self, compare::TargetUnion, request_op::Request as Op, response_op::Response as OpResponse},
 };
 
 use super::{
-    client::{fails, get, put, said, Client},
+    client::{Client, fails, get, put, said},
     holds, rows, same,
 };
 use crate::requests::delete;

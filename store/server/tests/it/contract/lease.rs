@@ -1,7 +1,7 @@
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{ApiError, pb};
 
 use super::{
-    client::{fails, put, said, Client},
+    client::{Client, fails, put, said},
     holds, rows, same,
 };
 

@@ -1,12 +1,12 @@
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::{
-    pb::{self, maintenance_client::MaintenanceClient},
     ApiError,
+    pb::{self, maintenance_client::MaintenanceClient},
 };
 use keelstone_store_server::constants::SNAPSHOTS_MAX;
 
 use super::{
-    client::{fails, get, put, said, Client},
+    client::{Client, fails, get, put, said},
     holds, rows, same,
 };
 

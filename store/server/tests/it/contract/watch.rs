@@ -1,7 +1,7 @@
 use keelstone_etcd_api::pb::{self, watch_request::RequestUnion};
 
 use super::{
-    client::{on, said, Client},
+    client::{Client, on, said},
     holds, rows, same,
 };
 

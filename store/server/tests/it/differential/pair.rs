@@ -6,8 +6,8 @@ use keelstone_etcd_api::{mvccpb, pb};
 
 use super::{program::Step, target::Target, watching::Watching};
 use crate::{
-    common::{etcd::Etcd, put, Cluster},
-    requests::{delete, Call},
+    common::{Cluster, etcd::Etcd, put},
+    requests::{Call, delete},
 };
 
 /// A real etcd and this store. The comparison allows these differences:

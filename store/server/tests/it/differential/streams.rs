@@ -5,10 +5,11 @@ use keelstone_etcd_api::pb;
 use super::target::Target;
 use crate::{
     common::{
+        Cluster,
         etcd::{self, Etcd},
-        put, Cluster,
+        put,
     },
-    requests::{all, Call, Numbers},
+    requests::{Call, Numbers, all},
 };
 
 const KEYS: i64 = 60;

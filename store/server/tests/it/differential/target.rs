@@ -2,12 +2,12 @@
 
 use std::{fmt::Debug, time::Duration};
 
-use keelstone_env::{channel, ChannelOptions, Env};
+use keelstone_env::{ChannelOptions, Env, channel};
 use keelstone_etcd_api::pb::{
     self, kv_client::KvClient, lease_client::LeaseClient, maintenance_client::MaintenanceClient,
     response_op::Response as OpResponse,
 };
-use tonic::{transport::Channel, Response, Status};
+use tonic::{Response, Status, transport::Channel};
 
 use crate::requests::Call;
 

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures::{stream::BoxStream, StreamExt};
+use futures::{StreamExt, stream::BoxStream};
 use keelstone_etcd_api::{
     mvccpb,
     pb::{self, watch_client::WatchClient, watch_request::RequestUnion},
 };
 use tokio::sync::mpsc;
-use tonic::{transport::Channel, Status};
+use tonic::{Status, transport::Channel};
 
 /// How long an answer may take that must come.
 const ANSWER_S_MAX: u64 = 20;

@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use keelstone_machinery::{field, meta};
 
 use super::{
-    super::pod::{counted, quoted, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, counted, quoted, text},
+    Violation, violation,
 };
 
 const ANNOTATION_PREFIX: &str = "container.apparmor.security.beta.kubernetes.io/";

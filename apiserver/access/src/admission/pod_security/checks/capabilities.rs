@@ -1,6 +1,6 @@
 use super::{
-    super::pod::{items, quoted, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, items, quoted, text},
+    Violation, violation,
 };
 
 /// The capabilities that runtimes give to a container that asks for none.

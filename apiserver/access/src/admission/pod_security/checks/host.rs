@@ -1,6 +1,6 @@
 use super::{
-    super::pod::{counted, items, quoted, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, counted, items, quoted, text},
+    Violation, violation,
 };
 
 /// The pod does not share the node's network, processes or memory.

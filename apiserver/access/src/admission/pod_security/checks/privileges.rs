@@ -1,4 +1,4 @@
-use super::{super::pod::Pod, violation, Violation};
+use super::{super::pod::Pod, Violation, violation};
 
 pub fn not_privileged(pod: Pod<'_>) -> Option<Violation> {
     let containers = pod.containers_that(|container| container["securityContext"]["privileged"] == true);

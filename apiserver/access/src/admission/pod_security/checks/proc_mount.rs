@@ -1,6 +1,6 @@
 use super::{
-    super::pod::{quoted, Pod},
-    violation, Violation,
+    super::pod::{Pod, quoted},
+    Violation, violation,
 };
 
 /// Parts of `/proc` are hidden from containers.

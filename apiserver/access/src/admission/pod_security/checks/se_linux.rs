@@ -1,6 +1,6 @@
 use super::{
-    super::pod::{counted, quoted, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, counted, quoted, text},
+    Violation, violation,
 };
 
 /// Types of processes in containers; an empty one leaves the choice to the runtime.

@@ -4,8 +4,8 @@ use keelstone_machinery::{field, meta};
 use serde_json::Value;
 
 use super::{
-    super::pod::{quoted, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, quoted, text},
+    Violation, violation,
 };
 
 const REASON: &str = "seccompProfile";

@@ -1,8 +1,8 @@
 use keelstone_machinery::constants::SAFE_SYSCTLS;
 
 use super::{
-    super::pod::{items, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, items, text},
+    Violation, violation,
 };
 
 pub fn only_safe(pod: Pod<'_>) -> Option<Violation> {

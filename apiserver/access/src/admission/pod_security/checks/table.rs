@@ -1,7 +1,7 @@
 use super::{
     super::level::{Level, Standard, Version},
-    app_armor, capabilities, host, privileges, proc_mount, se_linux, seccomp, sysctls, users, volumes, CheckFn, Pod,
-    Violation,
+    CheckFn, Pod, Violation, app_armor, capabilities, host, privileges, proc_mount, se_linux, seccomp, sysctls, users,
+    volumes,
 };
 
 /// A check with its history.

@@ -1,4 +1,4 @@
-use super::{super::pod::Pod, violation, Violation};
+use super::{super::pod::Pod, Violation, violation};
 
 /// The pod or each of its containers says that it does not run as root, and none says that it may.
 pub fn not_root(pod: Pod<'_>) -> Option<Violation> {

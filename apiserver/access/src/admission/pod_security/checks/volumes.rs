@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{
-    super::pod::{counted, items, quoted, text, Pod},
-    violation, Violation,
+    super::pod::{Pod, counted, items, quoted, text},
+    Violation, violation,
 };
 
 /// Types that show a pod nothing of the node or of a foreign server.

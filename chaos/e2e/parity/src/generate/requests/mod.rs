@@ -5,9 +5,9 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use rand::{
+    SeedableRng,
     rngs::StdRng,
     seq::{IndexedRandom, IteratorRandom},
-    SeedableRng,
 };
 use regex::{Captures, Regex};
 use serde::Deserialize;
@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{
     install, namespace, pointers,
-    template::{catalog, sample, Extent},
+    template::{Extent, catalog, sample},
 };
 use crate::{
     plain::pattern_of,

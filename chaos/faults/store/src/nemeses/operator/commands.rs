@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc};
 
 use keelstone_chaos_bed::{Failure, Host, Outcome};
-use rand::{rngs::SmallRng, Rng};
+use rand::{Rng, rngs::SmallRng};
 
 use crate::{
     cluster::Cluster,

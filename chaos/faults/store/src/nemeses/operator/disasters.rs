@@ -6,9 +6,9 @@ use keelstone_chaos_bed::{Failure, Outcome};
 use rand::rngs::SmallRng;
 
 use super::{
+    Harm,
     commands::{broken_off, demand},
     mistakes::{is_refused, kill_all, others},
-    Harm,
 };
 use crate::{cluster::Cluster, constants::READY_TIME_MAX, target::initial_cluster};
 

@@ -7,10 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use keelstone_chaos_bed::{shell, Failure, Host, Outcome};
-use rand::{rngs::SmallRng, Rng};
+use keelstone_chaos_bed::{Failure, Host, Outcome, shell};
+use rand::{Rng, rngs::SmallRng};
 
-use super::{commands, Harm};
+use super::{Harm, commands};
 use crate::{
     cluster::Cluster,
     constants::{POLL, READY_TIME_MAX},

@@ -10,7 +10,7 @@ mod mistakes;
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
 
-use super::{dice, resolve, Harm, Nemesis};
+use super::{Harm, Nemesis, dice, resolve};
 use crate::{cluster::Cluster, schedule::Fault};
 
 /// A loss of one folder is survived from so many members on.
