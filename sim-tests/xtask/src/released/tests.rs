@@ -73,6 +73,16 @@ fn a_removed_or_changed_item_is_named() {
     assert_eq!(broken(released, "pub struct B { n: u8 } pub fn f(n: u16) {}"), expected);
 }
 
+#[test]
+fn receivers_are_compared_and_captures_are_not() {
+    let with = |method: &str| format!("pub struct A; impl A {{ pub fn {method} {{}} }}");
+    let released = with("f<T>(&self) -> Option<impl Send>");
+    assert_eq!(broken(&released, &with("f<'a, T>(&'a self) -> Option<impl Send + use<'a, T>>")), [""; 0]);
+    for receiver in ["&mut self", "self", "self: Arc<Self>"] {
+        assert_eq!(broken(&released, &with(&format!("f<T>({receiver}) -> Option<impl Send>"))).len(), 1, "{receiver}");
+    }
+}
+
 fn added(member: &str) -> [String; 1] {
     [format!("keelstone_dns::{member} is a new member that other crates must name")]
 }
