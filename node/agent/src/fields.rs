@@ -1,10 +1,11 @@
 //! The downward API: a pod's own fields and resources as text.
 
-use std::{collections::BTreeMap, fmt::Write};
+use std::{collections::BTreeMap, fmt::Write, sync::LazyLock};
 
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector};
 use keelstone_client::Object;
 use keelstone_machinery::quantity::Quantity;
+use regex::Regex;
 
 use crate::{config::AgentConfig, materials::MaterialError};
 
@@ -45,6 +46,8 @@ pub fn pod_field(config: &AgentConfig, pod: &Pod, path: &str, pod_ips: &[String]
 
 /// In double quotes, with Go's escapes: programs read these files with Go's rules.
 fn quoted(text: &str) -> String {
+    /// The characters of Go's `unicode.IsPrint`.
+    static PRINTABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"[\pL\pM\pN\pP\pS ]").expect("a valid pattern"));
     let mut out = String::from("\"");
     for letter in text.chars() {
         let short = match letter {
@@ -58,12 +61,10 @@ fn quoted(text: &str) -> String {
             '\u{b}' => Some('v'),
             _ => None,
         };
-        // After another letter, so that an accent of its own counts as printable.
-        let is_plain = || !format!("a{letter}").escape_debug().skip(1).any(|c| c == '\\') || letter == '\'';
         let code = u32::from(letter);
         let written = match short {
             Some(short) => write!(out, "\\{short}"),
-            None if is_plain() => write!(out, "{letter}"),
+            None if PRINTABLE.is_match(letter.encode_utf8(&mut [0; 4])) => write!(out, "{letter}"),
             None if code < 0x80 => write!(out, "\\x{code:02x}"),
             None if code < 0x1_0000 => write!(out, "\\u{code:04x}"),
             None => write!(out, "\\U{code:08x}"),
