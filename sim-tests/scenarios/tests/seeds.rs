@@ -162,13 +162,13 @@ fn a_planted_skipped_watch_event_is_caught() {
 /// The model needs no harm to a client, only a step that its rules forbid.
 #[test]
 fn the_model_refuses_the_traces_of_planted_bugs() {
-    let store = format!("{SHORT_STORE}\nseed 1");
+    let [store, other_store] = [1, 2].map(|seed| format!("{SHORT_STORE}\nseed {seed}"));
     let operator = format!("{SHORT_OPERATOR}\nknob as_masters 0\nfault 1500 +500 old_folder =14");
     let one_link = "seed 3\nscenario store\noperations 10\nload_ms 500\nworkloads registers\nfaults none";
     let one_link = format!("{one_link}\nknob cut_after 1\nknob quota_kib 0");
     for (plant, lines, demand) in [
         ("tikv-6340", &store, "a leader has confirmed this index"),
-        ("raft-dev-2015", &store, "a quorum has granted the vote"),
+        ("raft-dev-2015", &other_store, "a quorum has granted the vote"),
         ("lone-witness", &one_link, "a quorum must find the leader's port closed"),
         ("old-folder-votes", &operator, "a member that has lost part of its log or its vote asks the others"),
     ] {

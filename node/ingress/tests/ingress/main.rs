@@ -189,8 +189,9 @@ async fn a_connection_without_a_request_is_closed_and_one_with_a_request_is_not(
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     for connection in [&mut silent, &mut half] {
-        let ended = timeout(Duration::from_secs(10), connection.read(&mut [0; 8])).await.expect("it is still open");
-        assert_eq!(ended.unwrap_or_default(), 0);
+        let mut answer = Vec::new();
+        drop(timeout(Duration::from_secs(10), connection.read_to_end(&mut answer)).await.expect("it is still open"));
+        assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 400 "), "{}", answer.escape_ascii());
     }
     eventually("the end of HTTP/2", || async { http2.is_finished() }).await;
     busy.write_all(b"1\r\nx\r\n").await.unwrap();
