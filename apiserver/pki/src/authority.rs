@@ -259,7 +259,10 @@ mod tests {
     fn request() -> Request {
         let mut params = CertificateParams::new(vec!["w1.example.com".to_owned()]).unwrap();
         params.distinguished_name.push(DnType::CommonName, "w1");
-        Request::from_der(params.serialize_request(&KeyPair::generate().unwrap()).unwrap().der()).unwrap()
+        Request::from_der(
+            params.serialize_request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap().der(),
+        )
+        .unwrap()
     }
 
     fn terms<'a>(usages: &'a [&'a str]) -> Terms<'a> {
@@ -307,7 +310,7 @@ mod tests {
     #[test]
     fn a_key_belongs_to_its_certificate() {
         let (certificate, _) = authority(&rcgen::PKCS_ECDSA_P256_SHA256);
-        let other = KeyPair::generate().unwrap().serialize_pem();
+        let other = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem();
         assert_eq!(Authority::new(&certificate, &other).err(), Some(AuthorityError::Mismatch));
         assert_eq!(Authority::new(&certificate, "x").err(), Some(AuthorityError::Key));
         assert_eq!(Authority::new("x", &other).err(), Some(AuthorityError::Certificate));

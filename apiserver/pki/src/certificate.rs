@@ -120,10 +120,10 @@ mod tests {
         let made = |is_ca: IsCa| {
             let mut params = CertificateParams::default();
             params.is_ca = is_ca;
-            params.self_signed(&KeyPair::generate().unwrap()).unwrap().pem()
+            params.self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap().pem()
         };
         let (authority, leaf) = (made(IsCa::Ca(BasicConstraints::Unconstrained)), made(IsCa::NoCa));
-        let key = KeyPair::generate().unwrap().serialize_pem();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem();
         let malformed = "-----BEGIN CERTIFICATE-----\n?\n-----END CERTIFICATE-----\n-----BEGIN CERTIFICATE-----\n";
         let found = certificates_lossy(format!("text\n{authority}\n{malformed}{leaf}{key}").as_bytes());
         assert!(found[0].as_ref().unwrap().is_authority && !found[1].as_ref().unwrap().is_authority);

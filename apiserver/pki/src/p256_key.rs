@@ -76,7 +76,7 @@ mod tests {
     fn another_library_reads_the_key_and_its_requests_repeat() {
         let key = P256Key::generate(|bytes| bytes.fill(7));
         assert_eq!(KeyPair::from_pem(&key.to_pem()).unwrap().public_key_pem(), key.public_key_pem());
-        let theirs = KeyPair::generate().unwrap();
+        let theirs = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         assert_eq!(P256Key::from_pem(&theirs.serialize_pem()).unwrap().public_key_pem(), theirs.public_key_pem());
         let request = || CertificateParams::default().serialize_request(&key).unwrap().der().to_vec();
         assert_eq!(request(), request());

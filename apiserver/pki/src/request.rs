@@ -81,7 +81,8 @@ mod tests {
         let mut params = CertificateParams::new(vec!["a.b".to_owned(), "10.0.0.1".to_owned()]).unwrap();
         params.distinguished_name.push(DnType::OrganizationName, "system:nodes");
         params.distinguished_name.push(DnType::CommonName, "system:node:w1");
-        let request = params.serialize_request(&KeyPair::generate().unwrap()).unwrap();
+        let request =
+            params.serialize_request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
         let read = Request::from_pem(request.pem().unwrap().as_bytes()).unwrap();
         assert_eq!((read.common_name.as_str(), read.key.kind), ("system:node:w1", KeyKind::P256));
         assert_eq!(read.organizations, ["system:nodes"]);

@@ -32,7 +32,7 @@ fn named(common_name: &str, organization: &str) -> CertificateParams {
 }
 
 fn sign(mut params: CertificateParams, issuer: &Issuer<'_, KeyPair>) -> Result<Signed, Box<dyn Error>> {
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
     Ok(Signed { certificate: params.signed_by(&key, issuer)?.pem(), key: key.serialize_pem() })
 }
@@ -45,7 +45,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Some(endpoint) => Arc::new(GrpcKv::new(&env, GrpcKvOptions::new(vec![endpoint]))?),
         None => MemoryKv::new(),
     };
-    let ca_key = KeyPair::generate()?;
+    let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut ca = named("example-ca", "");
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca_pem = ca.self_signed(&ca_key)?.pem();
@@ -55,7 +55,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let server = sign(server, &issuer)?;
     let admin = sign(named("kubernetes-admin", "system:masters"), &issuer)?;
 
-    let mut config = ApiServerConfig::new("m1", &KeyPair::generate()?.serialize_pem());
+    let mut config =
+        ApiServerConfig::new("m1", &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem());
     config.listen = Some(LISTEN.into());
     config.tls = Some(ServerTls {
         certificate: server.certificate,

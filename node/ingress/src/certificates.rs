@@ -23,8 +23,10 @@ pub struct Certificates {
 impl Certificates {
     /// No certificates but a self-signed fallback.
     pub fn none() -> io::Result<Self> {
-        let own = rcgen::generate_simple_self_signed(vec![NOBODY.to_owned()]).map_err(io::Error::other)?;
-        let fallback = config(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?;
+        // Any client can ask for a signature, and rcgen's default curve takes several times as long.
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(io::Error::other)?;
+        let own = rcgen::CertificateParams::new([NOBODY.to_owned()]).and_then(|params| params.self_signed(&key));
+        let fallback = config(own.map_err(io::Error::other)?.pem().as_bytes(), key.serialize_pem().as_bytes())?;
         Ok(Self { by_host: BTreeMap::new(), by_secret: BTreeMap::new(), fallback })
     }
 

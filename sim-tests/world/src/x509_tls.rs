@@ -268,9 +268,12 @@ mod tests {
     fn pki() -> (String, (String, String)) {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let (mut params, key) =
-            (CertificateParams::new(["10.0.0.1".to_owned()]).unwrap(), KeyPair::generate().unwrap());
+        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+            .unwrap();
+        let (mut params, key) = (
+            CertificateParams::new(["10.0.0.1".to_owned()]).unwrap(),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        );
         params.distinguished_name.push(DnType::CommonName, "one");
         params.not_after = rcgen::date_time_ymd(2027, 1, 1);
         (ca.pem(), (params.signed_by(&key, &ca).unwrap().pem(), key.serialize_pem()))

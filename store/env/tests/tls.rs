@@ -328,7 +328,10 @@ async fn only_a_valid_ca_that_may_sign_vouches_for_others() {
         params.distinguished_name.push(rcgen::DnType::CommonName, "issuer");
         (params.is_ca, params.key_usages) = (is_ca, key_usages);
         (params.not_before, params.not_after) = (not_before, not_before + 2 * day);
-        let (issuer_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+        let (issuer_key, key) = (
+            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        );
         let bundle = params.self_signed(&issuer_key).unwrap().pem();
         let leaf = rcgen::CertificateParams::new(["server".to_owned()]).unwrap();
         let leaf = (leaf.signed_by(&key, &rcgen::Issuer::new(params, issuer_key)).unwrap().pem(), key.serialize_pem());

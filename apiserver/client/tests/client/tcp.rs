@@ -371,7 +371,7 @@ async fn a_master_whose_connection_breaks_under_a_watch_is_not_dialled_first() {
 
 #[tokio::test]
 async fn tls_negotiates_http2_and_checks_the_server() {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = rcgen::CertificateParams::new(vec!["127.0.0.1".into()]).unwrap().self_signed(&key).unwrap();
     let tls = ServerTls {
         certificate: certificate.pem(),
@@ -386,7 +386,7 @@ async fn tls_negotiates_http2_and_checks_the_server() {
     client.resource().create(&config("a")).await.unwrap();
     assert!(master.http2.load(Ordering::Relaxed));
 
-    let other = rcgen::KeyPair::generate().unwrap();
+    let other = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let stranger = rcgen::CertificateParams::new(vec!["127.0.0.1".into()]).unwrap().self_signed(&other).unwrap();
     let wary = self::client(&[&master], |o| {
         *o = o.clone().tls(ClientTls { ca: stranger.pem(), ..ClientTls::default() });
@@ -442,7 +442,7 @@ impl TlsAcceptor for Distant<Arc<dyn TlsAcceptor>> {
 
 #[tokio::test]
 async fn a_distant_master_gets_time_for_its_handshake() {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = rcgen::CertificateParams::new(vec!["127.0.0.1".into()]).unwrap().self_signed(&key).unwrap().pem();
     let tls = ServerTls { certificate: certificate.clone(), key: key.serialize_pem(), ..ServerTls::default() };
     let master = Master::start(&FakeApi::new(), Some(Arc::new(Distant(Env::os().tls().server(&tls).unwrap())))).await;

@@ -99,7 +99,7 @@ mod tests {
 
     /// The errors of a certificate that lives for `life` seconds and is renewed after `refresh`.
     fn errors(life: i64, refresh: i64, change: impl FnOnce(&mut Value)) -> Vec<String> {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let authority = CertificateParams::default().self_signed(&key).unwrap().pem();
         let authority = Authority::new(&authority, &key.serialize_pem()).unwrap();
         let mut object = sound("PodCertificateRequest", "");

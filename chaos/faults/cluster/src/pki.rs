@@ -49,12 +49,12 @@ impl Pki {
             let mut params = dated(CertificateParams::default(), &format!("chaos-{name}"));
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
             params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-            let key = KeyPair::generate().map_err(failed)?;
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)?;
             let certificate = params.self_signed(&key).map_err(failed)?;
             pki.write(name, &certificate.pem(), &key.serialize_pem())?;
             pki.authorities.push((name.to_owned(), Issuer::new(params, key)));
         }
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         fs::write(dir.join("sa.key"), key.serialize_pem())?;
         fs::write(dir.join("sa.pub"), key.public_key_pem())?;
         Ok(pki)
@@ -91,7 +91,7 @@ impl Pki {
         }
         let issuer = self.authorities.iter().find(|(name, _)| name == authority);
         let (_, issuer) = issuer.ok_or_else(|| failed(format!("no authority {authority}")))?;
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         let certificate = params.signed_by(&key, issuer).map_err(failed)?;
         self.write(file, &certificate.pem(), &key.serialize_pem())
     }

@@ -25,7 +25,7 @@ fn make(env: &Env, wanted: &SelfSigned) -> Result<(), Box<dyn Error>> {
     params.distinguished_name.push(DnType::CommonName, "etcd");
     params.not_before = OffsetDateTime::from_unix_timestamp(env.unix_time_s())?;
     params.not_after = params.not_before + Duration::days(365) * wanted.years;
-    let (key, disk) = (KeyPair::generate()?, env.disk());
+    let (key, disk) = (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?, env.disk());
     disk.create_dir_durably(wanted.key.parent().unwrap_or(Path::new(".")))?;
     // An old certificate must not be left next to a new key if this is interrupted.
     if wanted.certificate.exists() {

@@ -64,7 +64,8 @@ pub(super) mod testing {
         let mut params = rcgen::CertificateParams::new(names).unwrap();
         params.distinguished_name.push(rcgen::DnType::OrganizationName, organization);
         params.distinguished_name.push(rcgen::DnType::CommonName, common_name);
-        let request = params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        let request =
+            params.serialize_request(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
         request.pem().unwrap().into_bytes()
     }
 

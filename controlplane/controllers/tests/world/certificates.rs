@@ -23,7 +23,8 @@ fn request_of_a_node() -> ByteString {
     let mut params = rcgen::CertificateParams::default();
     params.distinguished_name.push(rcgen::DnType::OrganizationName, "system:nodes");
     params.distinguished_name.push(rcgen::DnType::CommonName, "system:node:w1");
-    let request = params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap();
+    let request =
+        params.serialize_request(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
     ByteString(request.pem().unwrap().into_bytes())
 }
 

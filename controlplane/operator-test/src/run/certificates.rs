@@ -15,15 +15,17 @@ pub struct Ca {
 
 impl Ca {
     pub fn new() -> Result<Self, rcgen::Error> {
-        let (key, mut ca) = (KeyPair::generate()?, CertificateParams::default());
+        let (key, mut ca) = (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?, CertificateParams::default());
         ca.distinguished_name.push(DnType::CommonName, "keelstone-test");
         (ca.is_ca, ca.key_usages) = (IsCa::Ca(BasicConstraints::Unconstrained), vec![KeyUsagePurpose::KeyCertSign]);
         Ok(Self { certificate: ca.self_signed(&key)?.pem(), issuer: Issuer::new(ca, key) })
     }
 
     pub fn issue<'a>(&self, names: impl Iterator<Item = &'a str>) -> Result<ServerTls, rcgen::Error> {
-        let (key, mut server) =
-            (KeyPair::generate()?, CertificateParams::new(names.map(str::to_owned).collect::<Vec<_>>())?);
+        let (key, mut server) = (
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+            CertificateParams::new(names.map(str::to_owned).collect::<Vec<_>>())?,
+        );
         // Strict verifiers, such as Python's, insist on it.
         server.use_authority_key_identifier_extension = true;
         let certificate = server.signed_by(&key, &self.issuer)?.pem();

@@ -113,7 +113,7 @@ mod tests {
     fn keys(dir: &std::path::Path, method: &str) -> Option<(String, String)> {
         let (private, public) = (dir.join("private.pem"), dir.join("public.pem"));
         let pair = match method {
-            "ES256" => rcgen::KeyPair::generate().unwrap(),
+            "ES256" => rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
             "EdDSA" => rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap(),
             _ => {
                 let made = Command::new("openssl").args(["genrsa", "-out"]).arg(&private).arg("2048").output();

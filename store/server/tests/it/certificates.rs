@@ -22,7 +22,7 @@ pub struct Authority {
 
 impl Authority {
     pub fn new() -> Self {
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = rcgen::CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         let pem = params.self_signed(&key).unwrap().pem();
@@ -31,7 +31,7 @@ impl Authority {
 
     /// Certificate and key for a name, good for both sides on `127.0.0.1`.
     pub fn issue(&self, common_name: &str) -> (String, String) {
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
         params.distinguished_name.push(rcgen::DnType::CommonName, common_name);
         (params.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem())
