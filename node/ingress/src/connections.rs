@@ -79,7 +79,7 @@ async fn serve(
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     let connection = builder.serve_connection_with_upgrades(TokioIo::new(io), service).into_owned();
-    // hyper waits without a time-out for the first bytes, which tell the protocol, and for requests on HTTP/2.
+    // hyper waits without a timeout for requests on HTTP/2.
     tokio::select! {
         biased;
         ended = watcher.watch(connection) => ended,
