@@ -1,7 +1,9 @@
 //! Paths to fields and the errors found there, in the words of the Kubernetes API.
 
 use std::fmt;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde_json::Value;
 
 use crate::constants::CAUSES_BYTES_MAX;
@@ -234,6 +236,8 @@ fn shown(value: &Value) -> String {
 
 /// A string in double quotes, as Go's %q makes it.
 pub fn quoted(text: &str) -> String {
+    /// The characters outside ASCII that Go's `unicode.IsPrint` accepts.
+    static PRINTABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"[\pL\pM\pN\pP\pS]").expect("a valid pattern"));
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for c in text.chars() {
@@ -247,11 +251,11 @@ pub fn quoted(text: &str) -> String {
             '\x08' => out.push_str("\\b"),
             '\x0b' => out.push_str("\\v"),
             '\x0c' => out.push_str("\\f"),
-            c if !c.is_ascii() && (c.is_control() || c.is_whitespace()) => {
-                out.push_str(&format!("\\u{:04x}", c as u32))
-            }
-            c if (c as u32) < 0x20 || c as u32 == 0x7f => out.push_str(&format!("\\x{:02x}", c as u32)),
-            c => out.push(c),
+            ' '..='~' => out.push(c),
+            c if c.is_ascii() => out.push_str(&format!("\\x{:02x}", u32::from(c))),
+            c if PRINTABLE.is_match(c.encode_utf8(&mut [0; 4])) => out.push(c),
+            ..='\u{ffff}' => out.push_str(&format!("\\u{:04x}", u32::from(c))),
+            _ => out.push_str(&format!("\\U{:08x}", u32::from(c))),
         }
     }
     out.push('"');
@@ -261,6 +265,12 @@ pub fn quoted(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn texts_are_quoted_as_go_quotes_them() {
+        let text = "it's \"é\" e\u{301}\\ \t\u{0}\u{7f}\u{200b}\u{e0001}";
+        assert_eq!(quoted(text), "\"it's \\\"é\\\" e\u{301}\\\\ \\t\\x00\\x7f\\u200b\\U000e0001\"");
+    }
 
     #[test]
     fn paths_and_causes_read_as_kubernetes_writes_them() {

@@ -62,7 +62,7 @@ impl Part<'_> {
             Self::Variables(name) => format!("variables-{name}.json"),
             Self::Devices(name) => format!("devices-{name}.json"),
             Self::Credentials(repository) => {
-                let hash: String = Sha256::digest(repository).iter().map(|byte| format!("{byte:02x}")).collect();
+                let hash = base16ct::lower::encode_string(&Sha256::digest(repository));
                 format!("credentials-{hash}.json")
             }
         }

@@ -1,11 +1,10 @@
 //! The downward API: a pod's own fields and resources as text.
 
-use std::{collections::BTreeMap, fmt::Write, sync::LazyLock};
+use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector};
 use keelstone_client::Object;
-use keelstone_machinery::quantity::Quantity;
-use regex::Regex;
+use keelstone_machinery::{field::quoted, quantity::Quantity};
 
 use crate::{config::AgentConfig, materials::MaterialError};
 
@@ -42,37 +41,6 @@ pub fn pod_field(config: &AgentConfig, pod: &Pod, path: &str, pod_ips: &[String]
         }
     };
     Ok(text)
-}
-
-/// In double quotes, with Go's escapes: programs read these files with Go's rules.
-fn quoted(text: &str) -> String {
-    /// The characters of Go's `unicode.IsPrint`.
-    static PRINTABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"[\pL\pM\pN\pP\pS ]").expect("a valid pattern"));
-    let mut out = String::from("\"");
-    for letter in text.chars() {
-        let short = match letter {
-            '"' | '\\' => Some(letter),
-            '\u{7}' => Some('a'),
-            '\u{8}' => Some('b'),
-            '\u{c}' => Some('f'),
-            '\n' => Some('n'),
-            '\r' => Some('r'),
-            '\t' => Some('t'),
-            '\u{b}' => Some('v'),
-            _ => None,
-        };
-        let code = u32::from(letter);
-        let written = match short {
-            Some(short) => write!(out, "\\{short}"),
-            None if PRINTABLE.is_match(letter.encode_utf8(&mut [0; 4])) => write!(out, "{letter}"),
-            None if code < 0x80 => write!(out, "\\x{code:02x}"),
-            None if code < 0x1_0000 => write!(out, "\\u{code:04x}"),
-            None => write!(out, "\\U{code:08x}"),
-        };
-        debug_assert!(written.is_ok(), "text is always written");
-    }
-    out.push('"');
-    out
 }
 
 /// The amount of a container's resource, divided by the divisor and rounded up. Without a limit it is the pod's, or what
@@ -131,12 +99,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn texts_are_quoted_as_go_quotes_them() {
-        let text = "it's \"é\" e\u{301}\\ \t\u{0}\u{7f}\u{200b}\u{e0001}";
-        assert_eq!(quoted(text), "\"it's \\\"é\\\" e\u{301}\\\\ \\t\\x00\\x7f\\u200b\\U000e0001\"");
-    }
 
     #[test]
     fn amounts_are_divided_and_rounded_up() {

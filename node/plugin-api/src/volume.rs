@@ -10,7 +10,7 @@ pub fn unique_name(driver: &str, handle: &str) -> String {
 /// The VolumeAttachment by which the driver is asked to attach the volume to a node.
 pub fn attachment(handle: &str, driver: &str, node: &str) -> String {
     let hash = Sha256::digest([handle, driver, node].concat());
-    format!("csi-{}", hash.iter().map(|b| format!("{b:02x}")).collect::<String>())
+    format!("csi-{}", base16ct::lower::encode_string(&hash))
 }
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ fn summary(body: &[u8]) -> String {
     let text = if body[0] == b'{' {
         String::from_utf8_lossy(shown).into_owned()
     } else {
-        shown.iter().map(|byte| format!("{byte:02x}")).collect()
+        base16ct::lower::encode_string(shown)
     };
     if shown.len() < body.len() { text + " ..." } else { text }
 }

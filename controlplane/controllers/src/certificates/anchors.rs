@@ -47,8 +47,7 @@ fn is_ours(bundle: &ClusterTrustBundle) -> bool {
 }
 
 fn bundle(root_ca: &str) -> ClusterTrustBundle {
-    let digest = Sha256::digest(root_ca);
-    let digest: String = digest.iter().take(DIGEST_BYTES).map(|byte| format!("{byte:02x}")).collect();
+    let digest = base16ct::lower::encode_string(&Sha256::digest(root_ca)[..DIGEST_BYTES]);
     ClusterTrustBundle {
         metadata: ObjectMeta { name: Some(format!("{PREFIX}{digest}")), ..ObjectMeta::default() },
         spec: ClusterTrustBundleSpec { signer_name: Some(SIGNER.to_owned()), trust_bundle: root_ca.to_owned() },

@@ -114,7 +114,7 @@ fn architecture() -> &'static str {
 }
 
 fn digest(bytes: &[u8]) -> String {
-    let hash: String = Sha256::digest(bytes).iter().map(|b| format!("{b:02x}")).collect();
+    let hash = base16ct::lower::encode_string(&Sha256::digest(bytes));
     format!("sha256:{hash}")
 }
 

@@ -89,7 +89,7 @@ pub fn remove_empty(path: &Path, dir: &Path) {
 }
 
 fn hash(parts: &[&str]) -> String {
-    Sha256::digest(parts.concat()).iter().map(|b| format!("{b:02x}")).collect()
+    base16ct::lower::encode_string(&Sha256::digest(parts.concat()))
 }
 
 #[cfg(test)]

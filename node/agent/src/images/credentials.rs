@@ -102,8 +102,7 @@ impl Credentials {
                 "" => (entry.username, entry.password),
                 auth => decoded(auth).ok_or_else(|| format!("{registry}: auth is not user:password in base64"))?,
             };
-            let hash = Sha256::digest(format!("{user}\0{password}"));
-            let hash: String = hash.iter().map(|b| format!("{b:02x}")).collect();
+            let hash = base16ct::lower::encode_string(&Sha256::digest(format!("{user}\0{password}")));
             let secret = source.map(|source| SecretSource { hash, ..source.clone() });
             self.0.entry(scope).or_default().push(Credential { user, password, secret });
         }

@@ -53,7 +53,7 @@ pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
     metadata.name = Some(format!("{name}-{}", node.to_lowercase()));
     metadata.namespace = metadata.namespace.take().filter(|n| !n.is_empty()).or_else(|| Some("default".into()));
     let hash = Sha256::new().chain_update(text).chain_update(path).chain_update([0]).chain_update(node).finalize();
-    let hash: String = hash[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+    let hash = base16ct::lower::encode_string(&hash[..16]);
     let annotations = metadata.annotations.get_or_insert_default();
     annotations.insert(HASH.into(), hash.clone());
     annotations.insert(SOURCE.into(), "file".into());
