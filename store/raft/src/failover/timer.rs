@@ -181,8 +181,8 @@ impl Core {
         &self,
         mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        let own = self.raft.with_raft_state(|state: &RaftState| *state.vote_ref());
-        request.leadership_transfer_from = Some(own.await.map_err(|_| RaftError::Stopped)?);
+        let own = self.raft.with_raft_state(|state: &RaftState| *state.vote_ref()).await?;
+        request.leadership_transfer_from = Some(own);
         self.raft.vote(request).await.map_err(|_| RaftError::Stopped)
     }
 
