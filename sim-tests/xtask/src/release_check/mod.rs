@@ -19,6 +19,8 @@ use table::{Row, Table, Verdict};
 const TABLE: &str = "docs/contributing/release-table.md";
 const INTRODUCTION: &str =
     "# Release table\n\n[`make release-check`](releases.md#the-release-check) writes this page.\n\n";
+/// As Git's pathspecs: all files except those in which parts record their results.
+const CODE: [&str; 4] = [".", ":!docs", ":!README.md", ":!chaos/e2e/*.tsv"];
 /// Not passed on, because some parts have options with the same names.
 const OWN_OPTIONS: [&str; 3] = ["PARTS", "SKIP", "MINUTES"];
 /// Options that fit the check to a machine, and cannot make a part test less.
@@ -45,7 +47,7 @@ fn check(dir: &Path) -> io::Result<usize> {
     let [chosen, reason, minutes] = OWN_OPTIONS.map(|name| env::var(name).unwrap_or_default());
     let minutes_max = if minutes.is_empty() { Ok(u64::MAX) } else { minutes.parse() };
     let minutes_max = minutes_max.map_err(|_| io::Error::other("MINUTES must be a whole number"))?;
-    let (chosen, revision): (Vec<&str>, _) = (chosen.split_whitespace().collect(), clean_revision()?);
+    let (chosen, revision): (Vec<&str>, _) = (chosen.split_whitespace().collect(), clean_revision(Path::new("."))?);
     let makefile = fs::read_to_string("Makefile")?;
     let parts = parts::all(&makefile);
     if let Some(name) = narrowing_option(&makefile, |name| env::var_os(name).is_some()) {
@@ -74,7 +76,7 @@ fn check(dir: &Path) -> io::Result<usize> {
             false => (Verdict::Skipped, reason.clone()),
         };
         let minutes = started.elapsed().as_secs().div_ceil(60);
-        if clean_revision()? != revision {
+        if clean_revision(Path::new("."))? != revision {
             return Err(io::Error::other(format!(
                 "the revision changed while {} ran; its result is dropped",
                 part.name
@@ -132,16 +134,17 @@ fn last_line(printed: &str, clone: &Path, home: &Path) -> String {
     line.replace(&format!("{}/", clone.display()), "").replace(&format!("{}/.cache/", home.display()), "~/.cache/")
 }
 
-/// The commit that is checked out. Some parts record their results in the docs and in `.tsv` files.
-fn clean_revision() -> io::Result<String> {
+/// The last commit that changed the code. Commits of results therefore leave all rows with the same revision.
+fn clean_revision(clone: &Path) -> io::Result<String> {
     let git = |arguments: &[&str]| {
-        let output = Command::new("git").args(arguments).stderr(Stdio::inherit()).output()?;
+        let mut git = Command::new("git");
+        let output = git.current_dir(clone).args(arguments).arg("--").args(CODE).stderr(Stdio::inherit()).output()?;
         let printed = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         output.status.success().then_some(printed).ok_or_else(|| io::Error::other("it needs a Git clone"))
     };
-    match git(&["status", "--porcelain", "--", ".", ":!docs", ":!README.md", ":!chaos/e2e/*.tsv"])?.lines().next() {
+    match git(&["status", "--porcelain"])?.lines().next() {
         Some(change) => Err(io::Error::other(format!("results belong to a commit: commit or remove `{change}`"))),
-        None => git(&["rev-parse", "--short=8", "HEAD"]),
+        None => git(&["rev-list", "--max-count=1", "--abbrev-commit", "--abbrev=8", "HEAD"]),
     }
 }
 
@@ -159,6 +162,36 @@ mod tests {
         for other in ["CARGO_TARGET_DIR", "COMPLETE", "DIR", "PARTS", "PATH", "PROCS", "SHELL"] {
             assert_eq!(narrowing_option(makefile, |name| name == other), None);
         }
+    }
+
+    #[test]
+    fn only_a_change_of_the_code_changes_the_revision() {
+        let directory = tempfile::tempdir().unwrap();
+        let clone = directory.path();
+        let git = |arguments: &str| {
+            let mut git = Command::new("git");
+            git.current_dir(clone).env("GIT_CONFIG_GLOBAL", "/dev/null");
+            git.args(["-c", "user.name=test", "-c", "user.email=test@example.com"]).args(arguments.split(' '));
+            assert!(git.output().unwrap().status.success(), "git {arguments}");
+        };
+        let commit = |file: &str| {
+            fs::write(clone.join(file), "text").unwrap();
+            let while_uncommitted = clean_revision(clone).ok();
+            git("add .");
+            git("commit --message=change");
+            (while_uncommitted, clean_revision(clone).unwrap())
+        };
+        git("init");
+        for results in ["docs", "chaos/e2e/etcd"] {
+            fs::create_dir_all(clone.join(results)).unwrap();
+        }
+        let (_, first) = commit("Makefile");
+        for results in ["docs/page.md", "README.md", "chaos/e2e/etcd/results.tsv"] {
+            assert_eq!(commit(results), (Some(first.clone()), first.clone()), "{results}");
+        }
+        let (while_uncommitted, second) = commit("chaos/e2e/etcd/run");
+        assert_eq!(while_uncommitted, None);
+        assert_ne!(second, first);
     }
 
     #[test]
