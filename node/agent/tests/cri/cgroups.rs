@@ -103,7 +103,8 @@ async fn a_pods_cgroup_follows_a_resize_of_a_container_that_has_not_started() {
     world.until("allocated", || world.status("web")["observedGeneration"] == 2).await;
     world.api.put("configmaps", json!({"metadata": {"name": "late", "namespace": "default"}}));
     world.phase("web", "Running").await;
-    assert_eq!(limit_bytes(), Some(64 << 20));
+    // A start that began before the resize can find the ConfigMap. Its container is then resized in place.
+    world.until("resized", || limit_bytes() == Some(64 << 20)).await;
 }
 
 #[tokio::test]
