@@ -129,15 +129,21 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.on_store || arguments.on_etcd.is_some() {
         return runtime.block_on(judge_on_store(arguments, &work, &chosen));
     }
-    let verdicts = runtime.block_on(judge(arguments, &work, &results, &chosen))?;
+    let Run { verdicts, retried } = runtime.block_on(judge(arguments, &work, &results, &chosen))?;
     let changes = results.take(&verdicts, &arguments.revision, arguments.accept);
     results.write(&arguments.results)?;
     page::write(&arguments.page, "make conformance", &results)?;
-    say(&verdicts, &changes, arguments)
+    say(&verdicts, retried, &changes, arguments)
+}
+
+struct Run {
+    verdicts: Verdicts,
+    /// The number of tests whose verdict is from a second attempt.
+    retried: usize,
 }
 
 /// Runs the tests on a cluster that lives as long as they do.
-async fn judge(arguments: &Arguments, work: &Work, results: &Results, chosen: &[String]) -> Outcome<Verdicts> {
+async fn judge(arguments: &Arguments, work: &Work, results: &Results, chosen: &[String]) -> Outcome<Run> {
     let cluster = Cluster::new(&arguments.keelstone, work.path())?;
     let suite = Suite::new(&arguments.programs, &arguments.report, cluster.kubeconfig(), work.path())?;
     let begun = Instant::now();
@@ -154,14 +160,14 @@ async fn judge(arguments: &Arguments, work: &Work, results: &Results, chosen: &[
 }
 
 /// A busy machine is no fault of the cluster: what is lost is tried once more, one at a time.
-async fn run_and_repeat_lost(suite: &Suite, results: &Results, names: &[String], procs: u32) -> Outcome<Verdicts> {
+async fn run_and_repeat_lost(suite: &Suite, results: &Results, names: &[String], procs: u32) -> Outcome<Run> {
     let mut verdicts = suite.run(names, procs).await?;
-    let lost = results.lost(&verdicts);
-    if !lost.is_empty() && !suite.was_interrupted() {
+    let lost = if suite.was_interrupted() { Vec::new() } else { results.lost(&verdicts) };
+    if !lost.is_empty() {
         println!("once more, because they passed before:\n  {}", lost.join("\n  "));
         verdicts.extend(suite.run(&lost, 1).await?);
     }
-    Ok(verdicts)
+    Ok(Run { verdicts, retried: lost.len() })
 }
 
 /// Runs the tests on an API server while members of its store are lost. Kubernetes does not repeat a write whose
@@ -213,7 +219,7 @@ fn passed(verdicts: &Verdicts) -> usize {
 }
 
 /// Prints what came out; an error if a test was lost or did not run.
-fn say(verdicts: &Verdicts, changes: &Changes, arguments: &Arguments) -> Outcome<()> {
+fn say(verdicts: &Verdicts, retried: usize, changes: &Changes, arguments: &Arguments) -> Outcome<()> {
     for (name, verdict) in verdicts {
         if let Verdict::Failed(why) = verdict {
             println!("failed: {name}\n        {why}");
@@ -224,7 +230,7 @@ fn say(verdicts: &Verdicts, changes: &Changes, arguments: &Arguments) -> Outcome
     }
     let count = |wanted: fn(&Verdict) -> bool| verdicts.values().filter(|v| wanted(v)).count();
     println!(
-        "{} passed ({} of them are new), {} failed, {} skipped, {} did not run; see {}",
+        "{} passed ({} of them are new), {} failed, {} skipped, {} did not run, {retried} retried; see {}",
         count(|v| *v == Verdict::Passed),
         changes.gained.len(),
         count(|v| matches!(v, Verdict::Failed(_))),
