@@ -84,7 +84,7 @@ async fn judge(arguments: &Arguments, suite: &Suite, nodes: u32) -> Outcome<()> 
     for (number, part) in (1..).zip(&parts) {
         let procs =
             if gate(&part[0]) == SERIAL { 1 } else { arguments.procs.min(part.len().try_into().unwrap_or(u32::MAX)) };
-        let verdicts = run_and_repeat_lost(suite, &results, part, procs).await?;
+        let verdicts = run_and_repeat_lost(suite, &results, part, procs).await?.verdicts;
         let verdicts: Verdicts = verdicts.into_iter().filter(|(_, verdict)| *verdict != Verdict::NotRun).collect();
         let changes = results.take(&verdicts, &arguments.revision, arguments.accept);
         results.write(&arguments.results)?;
