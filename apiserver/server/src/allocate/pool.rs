@@ -164,7 +164,7 @@ impl Pool {
         for _ in 0..ALLOCATION_TRIES_MAX {
             let index = u32::try_from(random.below(u64::from(items.size()))).unwrap_or(0);
             let item = items.item(index);
-            if !items.is_reserved(index) && self.take(&item, owner).await? == Claim::Taken {
+            if !items.is_reserved(index) && self.take_free(&item, owner).await? == Claim::Taken {
                 return Ok(item);
             }
         }
@@ -174,7 +174,7 @@ impl Pool {
             if items.is_reserved(index) || taken.contains_key(&item) {
                 continue;
             }
-            if self.take(&item, owner).await? == Claim::Taken {
+            if self.take_free(&item, owner).await? == Claim::Taken {
                 return Ok(item);
             }
         }
@@ -191,16 +191,16 @@ impl Pool {
     /// # Errors
     /// The store's.
     pub async fn take(&self, item: &str, owner: &Owner) -> ApiResult<Claim> {
+        let is_taken = self.take_free(item, owner).await? == Claim::Taken
+            || self.owner(item).await?.is_some_and(|held| held.is_same(owner));
+        Ok(if is_taken { Claim::Taken } else { Claim::HeldByOther })
+    }
+
+    /// Takes an item that has no owner yet. One that `owner` holds may be in use for another of its ports.
+    async fn take_free(&self, item: &str, owner: &Owner) -> ApiResult<Claim> {
         match self.storage.create(item, owner.encode(), None, false).await {
             Ok(_) => {}
-            Err(error) if error.is_already_exists() => {
-                let held = self.owner(item).await?;
-                return Ok(if held.is_some_and(|held| held.is_same(owner)) {
-                    Claim::Taken
-                } else {
-                    Claim::HeldByOther
-                });
-            }
+            Err(error) if error.is_already_exists() => return Ok(Claim::HeldByOther),
             Err(error) => return Err(error),
         }
         let Some(records) = self.records() else { return Ok(Claim::Taken) };

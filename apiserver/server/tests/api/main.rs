@@ -25,6 +25,7 @@ mod lagging;
 mod masters;
 mod network;
 mod network_view;
+mod node_ports;
 mod odd_requests;
 mod old_grant;
 mod perturbation;
