@@ -41,6 +41,8 @@ mod server;
 mod shutdown;
 #[path = "agent/status.rs"]
 mod status;
+#[path = "agent/threads.rs"]
+mod threads;
 
 use std::{
     collections::BTreeMap,

@@ -74,6 +74,11 @@ impl Env {
         Self { disk, ..self.clone() }
     }
 
+    /// This world with other blocking threads, such as ones that a test can stop.
+    pub fn with_offload(&self, offload: Arc<dyn Offload>) -> Self {
+        Self { offload, ..self.clone() }
+    }
+
     /// This world with another network, such as one that measures.
     pub fn with_net(&self, net: Arc<dyn Net>) -> Self {
         Self { net, ..self.clone() }

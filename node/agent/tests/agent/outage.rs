@@ -26,6 +26,7 @@ use super::{
     may_mount,
     odd_runtime::Odd,
     plain,
+    threads::Threads,
 };
 
 const PASSWORD: &str = "a-secret-password";
@@ -35,6 +36,7 @@ const TOKEN: &str = "a-secret-token";
 pub struct Process {
     _agent: Agent,
     runtime: Arc<Odd>,
+    threads: Threads,
 }
 
 impl Process {
@@ -44,14 +46,20 @@ impl Process {
 
     async fn with_images(world: &World, images: Option<Arc<dyn ImageStore>>) -> Self {
         let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
-        let runtime = Arc::new(Odd { files: true, images, ..Odd::new(hollow) });
         let client = Client::new(Env::os(), WithTokens(world.api.clone()));
-        Self { _agent: world.agent_with(client, runtime.clone()).await, runtime }
+        Self::with(world, NodeOptions::default(), client, Odd { images, ..Odd::new(hollow) }).await
     }
 
-    /// The tasks of pods outlive an agent that is dropped: they must not reach the machine any more.
+    async fn with(world: &World, options: NodeOptions, client: Client, runtime: Odd) -> Self {
+        let (runtime, threads) = (Arc::new(Odd { files: true, ..runtime }), Threads::default());
+        let agent = Agent::start_with(threads.env(), world.config(), options, client, runtime.clone()).await.unwrap();
+        Self { _agent: agent, runtime, threads }
+    }
+
+    /// The tasks of pods outlive an agent that is dropped: they must not reach the runtime or write files any more.
     pub fn kill(self) {
         self.runtime.silent.store(true, Ordering::SeqCst);
+        self.threads.stop();
     }
 
     pub fn last_spec(&self) -> ContainerSpec {
@@ -332,8 +340,8 @@ async fn a_pod_whose_deletion_was_seen_is_not_restarted_by_a_new_agent() {
     }
     let world = World::new();
     let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
-    let runtime = Arc::new(Odd { files: true, stubborn: true, ..Odd::new(hollow) });
-    let first = Process { _agent: world.agent_with(world.api.client(), runtime.clone()).await, runtime };
+    let runtime = Odd { stubborn: true, ..Odd::new(hollow) };
+    let first = Process::with(&world, NodeOptions::default(), world.api.client(), runtime).await;
     world.pod("web", plain());
     world.phase("web", "Running").await;
     world.api.remove("pods", "default", "web");
@@ -376,9 +384,8 @@ impl Transport for Quirky {
 
 async fn with_quirks(world: &World, quirks: &Arc<Quirks>) -> Process {
     let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
-    let runtime = Arc::new(Odd { files: true, ..Odd::new(hollow) });
     let client = Client::new(Env::os(), Quirky(world.api.clone(), quirks.clone()));
-    Process { _agent: world.agent_with(client, runtime.clone()).await, runtime }
+    Process::with(world, NodeOptions::default(), client, Odd::new(hollow)).await
 }
 
 /// Runs the pod `web` up to its init container. Its other containers take their variables from the Secret `keys`.
@@ -499,11 +506,9 @@ async fn pods_get_new_tokens_and_root_certificates_soon_after_the_nodes_own_file
     let (world, key, issued) = (World::new(), Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
     let (ca, mut options) = (world.dir.path().join("ca.crt"), NodeOptions::default());
     options.tls_files = Some(TlsFiles { ca: Some(ca.clone()), ..TlsFiles::default() });
-    let runtime =
-        Arc::new(Odd { files: true, ..Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1")) });
+    let runtime = Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
     let client = Client::new(Env::os(), WithKeys { api: world.api.clone(), key: key.clone(), issued: issued.clone() });
-    let agent = Agent::start_with(Env::os(), world.config(), options, client, runtime.clone()).await.unwrap();
-    let process = Process { _agent: agent, runtime };
+    let process = Process::with(&world, options, client, runtime).await;
     put(&world, "configmaps", "root", json!({"data": {"ca.crt": "old"}}));
     let token = |path: &str| json!({"serviceAccountToken": {"path": path}});
     let sources = json!([token("a"), token("b"), {"configMap": {"name": "root"}}]);
