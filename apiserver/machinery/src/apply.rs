@@ -32,7 +32,7 @@ use crate::schema::Schema;
 use crate::status::{ApiResult, ApiStatus};
 use crate::{meta, zeros};
 
-use compare::{Comparison, compare, compare_stored};
+use compare::{Comparison, as_stored, compare, compare_stored};
 use conflict::conflict;
 use managed::Entry;
 use merge::merge;
@@ -106,7 +106,7 @@ impl<'a> Writer<'a> {
         take_managed_fields(&mut before);
         let before_as_go = zeros::as_go(schema, before.clone());
         if live.is_some() && entries.is_empty() {
-            let stored = zeros::as_stored(schema, before_as_go.clone(), &Value::Null);
+            let stored = as_stored(schema, before_as_go.clone(), &Value::Null);
             let fields = self.reached(compare(node, &zeros::as_go(schema, json!({})), &stored).written);
             entries.push(Entry { manager: BEFORE_FIRST_APPLY.into(), fields, ..self.entry(false) });
         }

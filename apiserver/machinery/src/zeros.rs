@@ -42,23 +42,6 @@ pub fn as_go(schema: &Schema, mut object: Value) -> Value {
     object
 }
 
-/// The result of [`as_go`] after kube-apiserver has stored it, which turns each empty list into null. Those that `next`
-/// also has stay: a patch copies them from what Keelstone has stored, and does not change them.
-pub(crate) fn as_stored(schema: &Schema, mut object: Value, next: &Value) -> Value {
-    fn walk(value: &mut Value, next: &Value) {
-        match value {
-            Value::Array(list) if list.is_empty() && next.as_array() != Some(list) => *value = Value::Null,
-            Value::Array(list) => list.iter_mut().enumerate().for_each(|(index, item)| walk(item, &next[index])),
-            Value::Object(map) => map.iter_mut().for_each(|(name, field)| walk(field, &next[name])),
-            _ => {}
-        }
-    }
-    if !schema.is_custom() {
-        walk(&mut object, next);
-    }
-    object
-}
-
 fn write_as_go(facts: &Facts, shape: &Shape, value: &mut Value) {
     match (shape, value) {
         (Shape::Struct(id), Value::Object(map)) => {

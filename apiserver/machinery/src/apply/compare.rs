@@ -25,7 +25,36 @@ pub fn compare_stored(schema: &Schema, old: &Value, new: &Value) -> Comparison {
         parts.insert("metadata".into(), differing(&object["metadata"], &other["metadata"], "managedFields").into());
         zeros::as_go(schema, parts.into())
     });
-    compare(typed::root(schema), &zeros::as_stored(schema, old, &new), &new)
+    compare(typed::root(schema), &as_stored(schema, old, &new), &new)
+}
+
+/// The result of [`zeros::as_go`] after kube-apiserver has stored it, which turns each empty list into null. Those that
+/// `next` also has stay: a patch copies them from what Keelstone has stored, and does not change them.
+pub fn as_stored(schema: &Schema, mut object: Value, next: &Value) -> Value {
+    if !schema.is_custom() {
+        drop_empty_lists(typed::root(schema), &mut object, next);
+    }
+    object
+}
+
+fn drop_empty_lists(node: Node, value: &mut Value, next: &Value) {
+    match value {
+        _ if value == next => {}
+        Value::Array(list) if list.is_empty() => *value = Value::Null,
+        Value::Array(list) => {
+            let by_key = node.items(next);
+            for (index, item) in list.iter_mut().enumerate() {
+                // An item with a key of its own may have moved.
+                let same_key = node.is_list().then(|| by_key.get(&node.element(item).ok()?)).flatten();
+                let next = if let Some([only]) = same_key.map(Vec::as_slice) { only } else { &next[index] };
+                drop_empty_lists(node.item(), item, next);
+            }
+        }
+        Value::Object(map) => {
+            map.iter_mut().for_each(|(name, field)| drop_empty_lists(node.entry(name), field, &next[name]));
+        }
+        _ => {}
+    }
 }
 
 /// The fields of `object`, but for one, that `other` does not have the same.
@@ -116,5 +145,15 @@ mod tests {
         let stored = with(json!({"minimum": 1.0, "nullable": false}));
         assert_eq!(compare_stored(&kind, &stored, &with(json!({"minimum": 1}))), Comparison::default());
         assert_ne!(compare_stored(&kind, &stored, &with(json!({"minimum": 2}))), Comparison::default());
+    }
+
+    #[test]
+    fn an_item_with_an_empty_list_does_not_change_when_it_moves() {
+        let kind = GroupVersionKind::new("storage.k8s.io", "v1", "CSINode").into();
+        let with = |drivers: &[&Value]| json!({"spec": {"drivers": drivers}});
+        let (x, y) = (json!({"name": "x", "topologyKeys": []}), json!({"name": "y"}));
+        assert_eq!(compare_stored(&kind, &with(&[&x, &y]), &with(&[&y, &x])), Comparison::default());
+        let added = |drivers| compare_stored(&kind, &with(&[&x]), &with(drivers));
+        assert_eq!(added(&[&y, &x]), added(&[&x, &y]));
     }
 }
