@@ -11,7 +11,7 @@ use crate::{
     generate::{is_empty_metadata, pointers},
     plain::items,
     program::TWICE,
-    text,
+    text, webhook,
 };
 
 impl Mismatch<'_> {
@@ -69,6 +69,10 @@ impl Mismatch<'_> {
             pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
+        let mut before = self.before.clone();
+        if is_custom(&before) && is_custom(self.ours) {
+            webhook::convert(&mut before, meta::api_version(self.ours));
+        }
         let is_respelled = |cause: &Value| {
             let field = pointer_to(text(&cause["field"]));
             // A missing field is a fault of the map that lacks it.
@@ -80,9 +84,9 @@ impl Mismatch<'_> {
             // A rule compares sets regardless of their order.
             let is_set = text(&cause["message"]).ends_with("self == oldSelf");
             let sorted = |list: &Value| items(list).map(Value::to_string).collect::<BTreeSet<_>>();
-            self.before.pointer(at).zip(self.ours.pointer(at)).is_some_and(|(stored, ours)| {
+            before.pointer(at).zip(self.ours.pointer(at)).is_some_and(|(stored, ours)| {
                 (ours == stored || is_set && ours.is_array() && sorted(ours) == sorted(stored))
-                    && self.step.body.pointer(at).is_some_and(|sent| has_float(sent) && sent != stored)
+                    && self.sent_at(at).is_some_and(|sent| has_float(sent) && sent != stored)
             })
         };
         let is_inexact = |cause: &Value| {
@@ -95,6 +99,13 @@ impl Mismatch<'_> {
             && all_causes(self.theirs, |cause| {
                 is_whole_float(cause) || fails_rule(cause) || is_respelled(cause) || is_inexact(cause)
             })
+    }
+
+    /// The value that the request sets at this pointer, in an object or in a JSON patch.
+    fn sent_at(&self, at: &str) -> Option<&Value> {
+        let in_patch = items(&self.step.body)
+            .filter_map(|operation| operation["value"].pointer(at.strip_prefix(text(&operation["path"]))?));
+        in_patch.last().or(self.step.body.pointer(at))
     }
 
     /// Kubernetes finds no old item for the key `2.0`, and skips the item's rules that use `oldSelf`.
@@ -128,15 +139,20 @@ impl Mismatch<'_> {
         self.step.title.starts_with("apply") && items(&self.theirs["details"]["causes"]).any(counts_it)
     }
 
-    /// Unlike [`Self::counts_idle_update`], this needs no earlier response in the same version.
+    /// Kubernetes increments `generation`, or does not ratchet the stored value that has the field. Unlike
+    /// [`Self::counts_idle_update`], this needs no earlier response in the same version.
     pub(super) fn counts_pruned_change(&self) -> bool {
-        let is_pruned =
-            |at: &String| at.starts_with("/spec/") && self.ours.pointer(at).is_none() && self.is_undeclared(at);
+        let mut pruned = pointers(&self.step.body);
+        pruned.retain(|at| at.starts_with("/spec/") && self.ours.pointer(at).is_none() && self.is_undeclared(at));
+        let is_above_pruned = |cause: &Value| {
+            let field = pointer_to(text(&cause["field"])) + "/";
+            pruned.iter().any(|at| at.starts_with(&field))
+        };
         self.step.title == "apply"
-            && is_custom(self.theirs)
-            && self.is_only_in(&[GENERATION])
+            && is_custom(self.ours)
             && meta::generation(self.ours) == meta::generation(self.before)
-            && pointers(&self.step.body).iter().any(is_pruned)
+            && !pruned.is_empty()
+            && (self.is_only_in(&[GENERATION]) || self.codes.1 == 422 && all_causes(self.theirs, is_above_pruned))
     }
 
     pub(super) fn returns_pruned_field(&self) -> bool {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Mismatch, explain, explain_panic};
-use crate::{alike, program::Step, script::Answer};
+use crate::{alike, program::Step, script::Answer, webhook};
 
 /// Whether two responses to a request differ in an intended way. An object counts as a 200, and its field `headers`
 /// holds the response's headers.
@@ -62,11 +62,18 @@ fn a_pruned_field_explains_only_an_immutable_field_above_it() {
 
 #[test]
 fn a_whole_float_explains_only_an_immutable_set_with_the_same_items() {
-    let with = |set: Value| thing(&json!({}), &json!({"set": set}));
+    let with = |set: Value| thing(&json!({"uid": "u"}), &json!({"set": set}));
     let (before, theirs) = (with(json!([2, 1])), invalid("spec.set", "failed rule: self == oldSelf"));
     let is_excused = |sent, ours| is_intended_from(&before, &[], &step("update", &with(sent)), &with(ours), &theirs);
     assert!(is_excused(json!([1, 2.0]), json!([1, 2])));
     assert!(!is_excused(json!([1, 2]), json!([1, 2])) && !is_excused(json!([1, 3.0]), json!([1, 3])));
+
+    let mut ours = before.clone();
+    webhook::convert(&mut ours, "g.example.com/v2");
+    let theirs = invalid("spec.setV2", "failed rule: self == oldSelf");
+    let patch = |set| step("JSON patch", &json!([{"op": "replace", "path": "/spec", "value": {"setV2": set}}]));
+    assert!(is_intended_from(&before, &[], &patch(json!([2.0, 1])), &ours, &theirs));
+    assert!(!is_intended_from(&before, &[], &patch(json!([2, 1])), &ours, &theirs));
 }
 
 #[test]
@@ -95,6 +102,21 @@ fn only_a_field_that_is_pruned_explains_another_generation() {
         |spec, ours| is_intended_from(&before, &earlier, &step("apply", &json!({"spec": spec})), &at(ours), &at(2));
     assert!(is_excused(json!({"unknown": 1}), 1));
     assert!(!is_excused(json!({"size": 1}), 1) && !is_excused(json!({"unknown": 1}), 3));
+}
+
+#[test]
+fn only_a_pruned_field_explains_that_an_unchanged_value_is_not_ratcheted() {
+    let spec = json!({"properties": {"list": {"items": {"properties": {"name": {}}}}}});
+    let schema = json!({"openAPIV3Schema": {"properties": {"spec": spec}}});
+    let earlier = [step("create", &json!({"spec": {"versions": [{"schema": schema}]}}))];
+    let at = |generation: i64| thing(&json!({"uid": "u", "generation": generation}), &json!({"list": [{"name": "a"}]}));
+    let is_excused = |item, ours, field| {
+        let apply = step("apply", &json!({"spec": {"list": [item]}}));
+        is_intended_from(&at(1), &earlier, &apply, &at(ours), &invalid(field, "too many"))
+    };
+    assert!(is_excused(json!({"free": 1}), 1, "spec.list"));
+    assert!(!is_excused(json!({"name": "a"}), 1, "spec.list"));
+    assert!(!is_excused(json!({"free": 1}), 2, "spec.list") && !is_excused(json!({"free": 1}), 1, "spec.other"));
 }
 
 #[test]
