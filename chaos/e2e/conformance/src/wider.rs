@@ -81,11 +81,13 @@ async fn judge(arguments: &Arguments, suite: &Suite, nodes: u32) -> Outcome<()> 
         parts.len(),
         suite.log().display()
     );
+    let mut retried = 0;
     for (number, part) in (1..).zip(&parts) {
         let procs =
             if gate(&part[0]) == SERIAL { 1 } else { arguments.procs.min(part.len().try_into().unwrap_or(u32::MAX)) };
-        let verdicts = run_and_repeat_lost(suite, &results, part, procs).await?.verdicts;
-        let verdicts: Verdicts = verdicts.into_iter().filter(|(_, verdict)| *verdict != Verdict::NotRun).collect();
+        let run = run_and_repeat_lost(suite, &results, part, procs).await?;
+        retried += run.retried;
+        let verdicts: Verdicts = run.verdicts.into_iter().filter(|(_, verdict)| *verdict != Verdict::NotRun).collect();
         let changes = results.take(&verdicts, &arguments.revision, arguments.accept);
         results.write(&arguments.results)?;
         page::write(&arguments.page, "make conformance SUITE=wider", &results)?;
@@ -95,7 +97,7 @@ async fn judge(arguments: &Arguments, suite: &Suite, nodes: u32) -> Outcome<()> 
         say(suite, &verdicts);
         let (passed, minutes, left) = (crate::passed(&verdicts), begun.elapsed().as_secs() / 60, progress.left.len());
         println!(
-            "part {number} of {}: {passed} of {} passed; {left} are left after {minutes} min",
+            "part {number} of {}: {passed} of {} passed; {left} are left after {minutes} min and {retried} retries",
             parts.len(),
             part.len()
         );
