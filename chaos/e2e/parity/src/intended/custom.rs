@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::mismatch::{GENERATION, Mismatch, OWNERS, all_causes, pointer_to};
 use crate::{
-    alike::{Difference, is_custom, value},
+    alike::{Difference, between, is_custom, value},
     generate::{is_empty_metadata, pointers},
     plain::items,
     program::TWICE,
@@ -69,10 +69,7 @@ impl Mismatch<'_> {
             pointer.starts_with('/') && body.pointer(&pointer).or(body[0].get("value")).is_some_and(Value::is_f64)
         };
         let fails_rule = |cause: &Value| text(&cause["message"]).contains("expected int, got float64");
-        let mut before = self.before.clone();
-        if is_custom(&before) && is_custom(self.ours) {
-            webhook::convert(&mut before, meta::api_version(self.ours));
-        }
+        let before = self.before_in_our_version();
         let is_respelled = |cause: &Value| {
             let field = pointer_to(text(&cause["field"]));
             // A missing field is a fault of the map that lacks it.
@@ -99,6 +96,14 @@ impl Mismatch<'_> {
             && all_causes(self.theirs, |cause| {
                 is_whole_float(cause) || fails_rule(cause) || is_respelled(cause) || is_inexact(cause)
             })
+    }
+
+    fn before_in_our_version(&self) -> Value {
+        let mut before = self.before.clone();
+        if is_custom(&before) && is_custom(self.ours) {
+            webhook::convert(&mut before, meta::api_version(self.ours));
+        }
+        before
     }
 
     /// The value that the request sets at this pointer, in an object or in a JSON patch.
@@ -139,20 +144,33 @@ impl Mismatch<'_> {
         self.step.title.starts_with("apply") && items(&self.theirs["details"]["causes"]).any(counts_it)
     }
 
-    /// Kubernetes increments `generation`, or does not ratchet the stored value that has the field. Unlike
-    /// [`Self::counts_idle_update`], this needs no earlier response in the same version.
+    /// Unlike [`Self::counts_idle_update`], this needs no earlier response in the same version.
     pub(super) fn counts_pruned_change(&self) -> bool {
-        let mut pruned = pointers(&self.step.body);
-        pruned.retain(|at| at.starts_with("/spec/") && self.ours.pointer(at).is_none() && self.is_undeclared(at));
-        let is_above_pruned = |cause: &Value| {
-            let field = pointer_to(text(&cause["field"])) + "/";
-            pruned.iter().any(|at| at.starts_with(&field))
-        };
-        self.step.title == "apply"
-            && is_custom(self.ours)
+        is_custom(self.theirs)
+            && self.is_only_in(&[GENERATION])
             && meta::generation(self.ours) == meta::generation(self.before)
-            && !pruned.is_empty()
-            && (self.is_only_in(&[GENERATION]) || self.codes.1 == 422 && all_causes(self.theirs, is_above_pruned))
+            && !self.pruned_by_apply().is_empty()
+    }
+
+    /// For Kubernetes, the value that has the pruned field has changed, so it must meet the current schema.
+    pub(super) fn ratchets_pruned_change(&self) -> bool {
+        let (pruned, before) = (self.pruned_by_apply(), self.before_in_our_version());
+        // The schema may have changed since the last response.
+        let is_default =
+            |one: &Difference| one.theirs.is_none() && one.ours.as_ref().is_some_and(|new| !new.is_object());
+        let is_unchanged = |(ours, stored)| between(ours, stored).iter().all(is_default);
+        let is_explained = |cause: &Value| {
+            let field = pointer_to(text(&cause["field"]));
+            pruned.iter().any(|at| at.starts_with(&format!("{field}/")))
+                && self.ours.pointer(&field).zip(before.pointer(&field)).is_some_and(is_unchanged)
+        };
+        self.codes == (200, 422) && is_custom(self.ours) && all_causes(self.theirs, is_explained)
+    }
+
+    fn pruned_by_apply(&self) -> Vec<String> {
+        let mut sent = if self.step.title == "apply" { pointers(&self.step.body) } else { Vec::new() };
+        sent.retain(|at| at.starts_with("/spec/") && self.ours.pointer(at).is_none() && self.is_undeclared(at));
+        sent
     }
 
     pub(super) fn returns_pruned_field(&self) -> bool {

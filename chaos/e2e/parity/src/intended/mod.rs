@@ -77,7 +77,7 @@ const RECOGNIZED: &[(Test, &str)] = &[
         "The `scale` of a custom object also works if its replicas are absent or have no manager."),
     (|m| m.has_list_for_format() || m.has_fractional_factor(),
         "A schema's `format` never admits a list, and its fractional limits are not truncated for integers."),
-    (|m| m.counts_pruned_field() || m.counts_pruned_change() || m.returns_pruned_field(),
+    (|m| m.counts_pruned_field() || m.counts_pruned_change() || m.ratchets_pruned_change() || m.returns_pruned_field(),
         "An applied custom object is pruned before it is validated."),
     (|m| m.keeps_item_without_key(),
         "A custom object with a stored list item that lacks its key can still be updated in its other fields."),

@@ -109,14 +109,17 @@ fn only_a_pruned_field_explains_that_an_unchanged_value_is_not_ratcheted() {
     let spec = json!({"properties": {"list": {"items": {"properties": {"name": {}}}}}});
     let schema = json!({"openAPIV3Schema": {"properties": {"spec": spec}}});
     let earlier = [step("create", &json!({"spec": {"versions": [{"schema": schema}]}}))];
-    let at = |generation: i64| thing(&json!({"uid": "u", "generation": generation}), &json!({"list": [{"name": "a"}]}));
-    let is_excused = |item, ours, field| {
-        let apply = step("apply", &json!({"spec": {"list": [item]}}));
-        is_intended_from(&at(1), &earlier, &apply, &at(ours), &invalid(field, "too many"))
+    let with = |items: &[Value]| thing(&json!({"uid": "u"}), &json!({"list": items}));
+    let (stored, free) = ([json!({"name": "a"})], json!({"free": 1}));
+    let is_excused = |sent: &Value, ours: &[Value], field| {
+        let apply = step("apply", &with(std::slice::from_ref(sent)));
+        is_intended_from(&with(&stored), &earlier, &apply, &with(ours), &invalid(field, "too many"))
     };
-    assert!(is_excused(json!({"free": 1}), 1, "spec.list"));
-    assert!(!is_excused(json!({"name": "a"}), 1, "spec.list"));
-    assert!(!is_excused(json!({"free": 1}), 2, "spec.list") && !is_excused(json!({"free": 1}), 1, "spec.other"));
+    assert!(is_excused(&free, &stored, "spec.list"));
+    assert!(is_excused(&free, &[json!({"name": "a", "default": 1})], "spec.list"));
+    assert!(!is_excused(&stored[0], &stored, "spec.list") && !is_excused(&free, &stored, "spec.other"));
+    assert!(!is_excused(&free, &[json!({"name": "b"})], "spec.list"));
+    assert!(!is_excused(&free, &[json!({"name": "a"}), json!({"name": "b"})], "spec.list"));
 }
 
 #[test]
