@@ -95,7 +95,7 @@ impl Registry {
             self.insert(store.with_versions(convert.clone()).with_siblings(siblings.clone(), stored_as))
         };
         serve(store.resource().clone(), store.storage().clone());
-        serve(resource, Arc::new(storage))
+        serve(resource, Arc::new(storage.with_originals()))
     }
 
     fn insert(&self, store: ResourceStore) -> Arc<ResourceStore> {

@@ -101,6 +101,10 @@ impl Resource for Version {
     }
 
     fn row(&self, object: &Value, now_unix_s: i64) -> Vec<Value> {
+        // A Table passes the original, because the conversion may lose what a cell shows.
+        if meta::api_version(object) == self.stored.info().gvk().api_version() {
+            return self.stored.row(object, now_unix_s);
+        }
         self.stored.row(&self.stored_form(object), now_unix_s)
     }
 }

@@ -7,6 +7,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::Resource;
+use keelstone_storage::StoredObject;
 use serde_json::{Map, Value, json};
 
 const META_V1: &str = "meta.k8s.io/v1";
@@ -37,17 +38,46 @@ impl IncludeObject {
     }
 }
 
+/// An object that a Table or a partial object describes.
+pub struct Item {
+    /// The source of the cells and the metadata.
+    pub original: Arc<Value>,
+    /// The object in the version of the request, if that is another one.
+    converted: Option<Arc<Value>>,
+}
+
+impl From<&StoredObject> for Item {
+    fn from(object: &StoredObject) -> Self {
+        match object.original() {
+            Some(original) => Self { original: original.tree(), converted: Some(object.tree()) },
+            None => Self { original: object.tree(), converted: None },
+        }
+    }
+}
+
+impl From<Value> for Item {
+    fn from(object: Value) -> Self {
+        Self { original: Arc::new(object), converted: None }
+    }
+}
+
+impl Item {
+    pub fn whole(&self) -> &Value {
+        self.converted.as_ref().unwrap_or(&self.original)
+    }
+}
+
 /// A Table of some objects. `metadata` is the list's (or the object's resourceVersion).
 pub fn table(
     resource: &dyn Resource,
-    objects: impl Iterator<Item = Arc<Value>>,
+    items: impl Iterator<Item = Item>,
     metadata: Value,
     include: IncludeObject,
     with_columns: bool,
     now_unix_s: i64,
 ) -> Value {
     let columns = with_columns.then(|| resource.column_definitions());
-    let rows: Vec<Value> = objects.map(|object| row(resource, &object, include, now_unix_s)).collect();
+    let rows: Vec<Value> = items.map(|item| row(resource, &item, include, now_unix_s)).collect();
     json!({
         "kind": "Table", "apiVersion": META_V1, "metadata": metadata,
         "columnDefinitions": columns, "rows": rows,
@@ -57,27 +87,28 @@ pub fn table(
 /// A Table of a list. Of the objects that ask to be the default, it marks the one that counts: the newest.
 pub fn of_list(
     resource: &dyn Resource,
-    objects: impl Iterator<Item = Arc<Value>>,
+    items: impl Iterator<Item = Item>,
     metadata: Value,
     include: IncludeObject,
     now_unix_s: i64,
 ) -> Value {
     let mut newest: Option<(usize, String)> = None;
-    let objects = objects.enumerate().map(|(index, object)| {
-        let created = meta::creation_timestamp(&object);
-        if resource.is_default(&object) && newest.as_ref().is_none_or(|(_, time)| created > time.as_str()) {
+    let items = items.enumerate().map(|(index, item)| {
+        let created = meta::creation_timestamp(&item.original);
+        if resource.is_default(&item.original) && newest.as_ref().is_none_or(|(_, time)| created > time.as_str()) {
             newest = Some((index, created.to_owned()));
         }
-        object
+        item
     });
-    let mut table = table(resource, objects, metadata, include, true, now_unix_s);
+    let mut table = table(resource, items, metadata, include, true, now_unix_s);
     if let Some(Value::String(name)) = newest.and_then(|(index, _)| table["rows"][index]["cells"].get_mut(0)) {
         name.push_str(" (default)");
     }
     table
 }
 
-fn row(resource: &dyn Resource, object: &Value, include: IncludeObject, now_unix_s: i64) -> Value {
+fn row(resource: &dyn Resource, item: &Item, include: IncludeObject, now_unix_s: i64) -> Value {
+    let object = &*item.original;
     let mut row = json!({"cells": resource.row(object, now_unix_s)});
     let conditions = resource.row_conditions(object);
     if !conditions.is_empty() {
@@ -86,7 +117,7 @@ fn row(resource: &dyn Resource, object: &Value, include: IncludeObject, now_unix
     row["object"] = match include {
         IncludeObject::None => return row,
         IncludeObject::Metadata => partial(object),
-        IncludeObject::Object => object.clone(),
+        IncludeObject::Object => item.whole().clone(),
     };
     row
 }
@@ -100,10 +131,10 @@ pub fn partial(object: &Value) -> Value {
 }
 
 /// A list of objects' metadata.
-pub fn partial_list(objects: impl Iterator<Item = Arc<Value>>, metadata: Value) -> Value {
+pub fn partial_list(items: impl Iterator<Item = Item>, metadata: Value) -> Value {
     json!({
         "kind": "PartialObjectMetadataList", "apiVersion": META_V1, "metadata": metadata,
-        "items": objects.map(|object| partial(&object)).collect::<Vec<_>>(),
+        "items": items.map(|item| partial(&item.original)).collect::<Vec<_>>(),
     })
 }
 
@@ -128,7 +159,7 @@ mod tests {
         let classes = keelstone_resources::all().into_iter().find(|kind| kind.info().kind == "StorageClass").unwrap();
         let objects = [("a", 2020, "true"), ("b", 2021, "true"), ("c", 2021, "true"), ("d", 2022, "false")];
         let objects = objects.into_iter().map(|(name, year, is_default)| {
-            Arc::new(json!({"metadata": {
+            Item::from(json!({"metadata": {
                 "name": name, "creationTimestamp": format!("{year}-01-01T00:00:00Z"),
                 "annotations": {"storageclass.kubernetes.io/is-default-class": is_default},
             }}))

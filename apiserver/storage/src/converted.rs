@@ -30,6 +30,7 @@ pub trait Convert: Send + Sync + 'static {
 
 /// The objects of a resource in another version than the one in which they are stored. All above it (registry, admission,
 /// clients) sees that version alone.
+#[derive(Clone)]
 pub struct ConvertedStorage {
     stored: Arc<dyn Storage>,
     /// The apiVersion in which objects are stored.
@@ -39,6 +40,7 @@ pub struct ConvertedStorage {
     /// The resource as it is seen here: its defaults, and the fields by which it can be selected.
     config: StorageConfig,
     convert: Arc<dyn Convert>,
+    keeps_originals: bool,
 }
 
 impl ConvertedStorage {
@@ -49,7 +51,15 @@ impl ConvertedStorage {
         config: StorageConfig,
         convert: Arc<dyn Convert>,
     ) -> Self {
-        Self { stored, stored_version: stored_version.to_owned(), version: version.to_owned(), config, convert }
+        let (stored_version, version) = (stored_version.to_owned(), version.to_owned());
+        Self { stored, stored_version, version, config, convert, keeps_originals: false }
+    }
+
+    /// Gives each converted object its [`StoredObject::original`]. A built-in kind needs that for Tables and partial
+    /// objects, which Kubernetes makes before a conversion can lose anything.
+    #[must_use]
+    pub fn with_originals(self) -> Self {
+        Self { keeps_originals: true, ..self }
     }
 
     /// The objects in this version. In the storage version, those that need no conversion keep their encoded forms.
@@ -61,8 +71,9 @@ impl ConvertedStorage {
             let values = some.iter().map(|at| objects[*at].clone().into_value()).collect();
             let converted = self.convert.convert(values, &self.version).await?;
             for (at, value) in some.iter().zip(converted) {
-                let (key, revision) = (objects[*at].key().to_owned(), objects[*at].revision());
-                objects[*at] = self.config.stored(&key, revision, value).with_stale(objects[*at].stale());
+                let original = &objects[*at];
+                let shown = self.config.stored(original.key(), original.revision(), value).with_stale(original.stale());
+                objects[*at] = shown.with_original(self.keeps_originals.then(|| original.clone()));
             }
         }
         Ok(objects)
@@ -136,14 +147,7 @@ impl Storage for ConvertedStorage {
             options.predicate = options.predicate.without_fields().with_previous();
         }
         let events = self.stored.watch(prefix, options).await?;
-        let view = Self {
-            stored: self.stored.clone(),
-            stored_version: self.stored_version.clone(),
-            version: self.version.clone(),
-            config: self.config.clone(),
-            convert: self.convert.clone(),
-        };
-        Ok(view.events(events, selection))
+        Ok(self.clone().events(events, selection))
     }
 
     async fn update(

@@ -55,6 +55,8 @@ struct Shared {
     /// Set if this object is read often enough that its tree is kept.
     kept_value: OnceLock<Arc<Value>>,
     reduced: OnceLock<Arc<Shared>>,
+    /// See [`StoredObject::original`].
+    original: Option<Box<StoredObject>>,
 }
 
 impl StoredObject {
@@ -108,6 +110,19 @@ impl StoredObject {
             shared.digest = digest;
         }
         self
+    }
+
+    #[must_use]
+    pub(crate) fn with_original(mut self, original: Option<Self>) -> Self {
+        if let Some(shared) = Arc::get_mut(&mut self.shared) {
+            shared.original = original.map(Box::new);
+        }
+        self
+    }
+
+    /// The object before its conversion to this version; see [`crate::ConvertedStorage::with_originals`].
+    pub fn original(&self) -> Option<&Self> {
+        self.shared.original.as_deref()
     }
 
     pub(crate) fn digest(&self) -> u32 {
@@ -262,7 +277,8 @@ impl StoredObject {
     /// The same object under another resourceVersion: how a deletion shows the last state.
     pub fn at_revision(&self, revision: i64) -> Self {
         let value = Arc::unwrap_or_clone(self.tree());
-        Self::with_selectable(self.key(), revision, value, self.shared.selectable.clone())
+        let original = self.original().map(|original| original.at_revision(revision));
+        Self::with_selectable(self.key(), revision, value, self.shared.selectable.clone()).with_original(original)
     }
 }
 

@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use http::{Response, StatusCode};
 use keelstone_machinery::{
     meta,
@@ -29,7 +27,7 @@ pub(super) async fn answer(state: &State, context: &Context) -> ApiResult<Respon
             return Ok(respond::object(StatusCode::OK, one, style));
         }
     }
-    let (objects, metadata) = (all.iter().cloned().map(Arc::new), json!({}));
+    let (objects, metadata) = (all.iter().cloned().map(table::Item::from), json!({}));
     let list = match form {
         Form::Object => json!({"apiVersion": "v1", "kind": "ComponentStatusList", "metadata": metadata, "items": all}),
         Form::Partial => table::partial_list(objects, metadata),

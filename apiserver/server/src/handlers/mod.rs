@@ -210,7 +210,7 @@ impl Call<'_> {
     pub fn one(&self, code: StatusCode, object: &keelstone_storage::StoredObject) -> ApiResult<Response<Body>> {
         match self.context.negotiate(true)? {
             (style, Form::Object) => Ok(respond::stored(code, object, style)),
-            _ => self.one_of(&**self.store.resource(), code, object.tree()),
+            _ => self.one_of(&**self.store.resource(), code, object.into()),
         }
     }
 
@@ -218,18 +218,17 @@ impl Call<'_> {
         &self,
         kind: &dyn keelstone_registry::Resource,
         code: StatusCode,
-        object: Arc<serde_json::Value>,
+        item: table::Item,
     ) -> ApiResult<Response<Body>> {
         let (style, form) = self.context.negotiate(true)?;
         Ok(match form {
-            Form::Object => respond::object(code, &object, style),
-            Form::Partial => respond::object(code, &table::partial(&object), style),
+            Form::Object => respond::object(code, item.whole(), style),
+            Form::Partial => respond::object(code, &table::partial(&item.original), style),
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
-                let metadata = serde_json::json!({"resourceVersion": object["metadata"]["resourceVersion"]});
-                let objects = std::iter::once(object);
+                let metadata = serde_json::json!({"resourceVersion": item.original["metadata"]["resourceVersion"]});
                 let now = self.context.now_unix_s;
-                let table = table::table(kind, objects, metadata, include, true, now);
+                let table = table::table(kind, std::iter::once(item), metadata, include, true, now);
                 respond::object(code, &table, style)
             }
         })

@@ -65,7 +65,7 @@ impl Call<'_> {
         let info = self.store.info();
         let (api_version, kind) = (info.gvk().api_version(), info.list_kind());
         // One tree at a time.
-        let values = page.objects.iter().map(|o| o.tree());
+        let items = page.objects.iter().map(table::Item::from);
         // As in Kubernetes, only the items of custom resources have their kind: Go programs compare the others with
         // objects whose kind is cleared.
         let type_fields =
@@ -83,7 +83,7 @@ impl Call<'_> {
             Form::Partial => {
                 // In protobuf these items have no kind either.
                 let is_untyped = negotiate::prefers_protobuf(&self.context.accept());
-                let mut list = table::partial_list(values, page.metadata());
+                let mut list = table::partial_list(items, page.metadata());
                 for item in list["items"].as_array_mut().filter(|_| is_untyped).into_iter().flatten() {
                     *item = Map::from_iter([("metadata".to_owned(), item["metadata"].take())]).into();
                 }
@@ -92,7 +92,7 @@ impl Call<'_> {
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
                 let now = self.context.now_unix_s;
-                let table = table::of_list(&**self.store.resource(), values, page.metadata(), include, now);
+                let table = table::of_list(&**self.store.resource(), items, page.metadata(), include, now);
                 respond::object(StatusCode::OK, &table, style)
             }
         })

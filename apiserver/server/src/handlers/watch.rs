@@ -149,10 +149,10 @@ impl Encoder {
             Form::Object => {
                 line_with(kind, object.json_len(TypeFields::Kept), |out| object.write_json(TypeFields::Kept, out))
             }
-            Form::Partial => self.made(kind, &table::partial(&object.tree())),
+            Form::Partial => self.made(kind, &table::partial(&table::Item::from(object).original)),
             Form::Table => {
                 let metadata = json!({"resourceVersion": object.revision().to_string()});
-                let rows = std::iter::once(object.tree());
+                let rows = std::iter::once(object.into());
                 let first = !std::mem::replace(&mut self.columns_sent, true);
                 let now = self.env.unix_time_s();
                 let table = table::table(&*self.resource, rows, metadata, self.include, first, now);

@@ -10,6 +10,8 @@ words:
   moment: ["2001-01-01T00:00:00.000000Z", "2011-01-01T00:00:00.000000Z"]
   address: [192.0.2.1, 192.0.2.2, 192.0.2.3, 192.0.2.10, "2001:db8::1"]
   host: [a.example.com, b.example.com, a-long-name-for-a-host.example.com]
+  one: ["", /a]
+  included: [None, Metadata, Object]
   workloads: [deployments, replicasets, daemonsets, statefulsets]
 
 parts:
@@ -74,6 +76,9 @@ requests:
     <<: *patch
     line: PATCH /apis/autoscaling/v2/namespaces/@namespace@/horizontalpodautoscalers/a/status?@dry@
     body: {status!: {currentReplicas: *count, desiredReplicas!: *count, currentMetrics: *measured}}
+  show an autoscaler in v1:
+    line: GET /apis/autoscaling/v1/namespaces/@namespace@/horizontalpodautoscalers@one@?includeObject=@included@
+    headers: "@table@"
   show a quota: {<<: *patch, line: "PATCH @core@/resourcequotas/a/status?@dry@", body: {status!: {hard: *amounts, used: *amounts}}}
   show Endpoints:
     <<: *post
