@@ -1,5 +1,7 @@
 //! The fields that differ between two states of an object.
 
+use std::cell::LazyCell;
+
 use serde_json::{Map, Value};
 
 use super::fields::{Element, FieldSet};
@@ -42,8 +44,9 @@ fn drop_empty_lists(node: Node, value: &mut Value, next: &Value) {
         _ if value == next => {}
         Value::Array(list) if list.is_empty() => *value = Value::Null,
         Value::Array(list) => {
-            let by_key = node.items(next);
-            for (index, item) in list.iter_mut().enumerate() {
+            // Few items have an empty list, and keys are expensive to compute.
+            let by_key = LazyCell::new(|| node.items(next));
+            for (index, item) in list.iter_mut().enumerate().filter(|(_, item)| has_empty_list(item)) {
                 // An item with a key of its own may have moved.
                 let same_key = node.is_list().then(|| by_key.get(&node.element(item).ok()?)).flatten();
                 let next = if let Some([only]) = same_key.map(Vec::as_slice) { only } else { &next[index] };
@@ -54,6 +57,14 @@ fn drop_empty_lists(node: Node, value: &mut Value, next: &Value) {
             map.iter_mut().for_each(|(name, field)| drop_empty_lists(node.entry(name), field, &next[name]));
         }
         _ => {}
+    }
+}
+
+fn has_empty_list(value: &Value) -> bool {
+    match value {
+        Value::Array(list) => list.is_empty() || list.iter().any(has_empty_list),
+        Value::Object(map) => map.values().any(has_empty_list),
+        _ => false,
     }
 }
 
