@@ -58,7 +58,7 @@ impl PreStops {
         let (running, ended) = watch::channel(());
         let task = {
             let (shared, pod, container, id) = (shared.clone(), pod.clone(), container.clone(), id.to_owned());
-            shared.env.clone().spawn(async move {
+            shared.tasks.clone().spawn(async move {
                 if let Err(said) = run(&shared, &pod, &container, &hook, &id, limit).await {
                     tell(&shared, &pod, &container, "FailedPreStopHook", &format!("PreStopHook failed{said}"));
                 }

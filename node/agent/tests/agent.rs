@@ -315,6 +315,18 @@ async fn an_agent_that_returns_leaves_containers_alone() {
 }
 
 #[tokio::test]
+async fn no_task_of_a_dropped_agent_keeps_the_runtime() {
+    let world = World::new();
+    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let agent = world.agent_with(world.api.client(), runtime.clone()).await;
+    let probe = json!({"exec": {"command": ["true"]}, "periodSeconds": 1});
+    world.pod("web", json!({"containers": [{"name": "main", "image": "i", "readinessProbe": probe}]}));
+    world.phase("web", "Running").await;
+    drop(agent);
+    world.until("the pod's worker and probe have stopped", || Arc::strong_count(&runtime) == 1).await;
+}
+
+#[tokio::test]
 async fn a_node_that_lost_its_power_starts_its_pods_again() {
     let world = World::new();
     let agent = world.agent().await;

@@ -4,6 +4,7 @@ mod own_writes;
 mod pod_source;
 mod relist;
 mod startup;
+mod tasks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,6 +18,7 @@ use keelstone_metrics::Scrape;
 use tokio::{sync::Notify, time::Instant};
 
 pub use startup::Agent;
+pub(crate) use tasks::Tasks;
 
 use crate::{
     admit::AdmitContext,
@@ -44,6 +46,7 @@ pub struct Shared {
     pub env: Env,
     pub config: AgentConfig,
     pub(crate) options: NodeOptions,
+    pub(crate) tasks: Tasks,
     pub(crate) logs: logs::Folders,
     pub client: Client,
     pub runtime: Arc<dyn Runtime>,
@@ -278,7 +281,7 @@ impl Shared {
             }
         }
         for worker in started {
-            self.env.spawn(worker.run());
+            self.tasks.spawn(worker.run());
         }
     }
 

@@ -1,13 +1,13 @@
 //! Puts an agent together and starts its tasks.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use keelstone_client::{Client, EventRecorder, SharedObjects};
 use keelstone_env::Env;
 use keelstone_metrics::Scrape;
-use tokio::{sync::Notify, task::JoinHandle};
+use tokio::sync::Notify;
 
-use super::Shared;
+use super::{Shared, Tasks, tasks::TasksOwner};
 use crate::{
     cgroups,
     checkpoint::Checkpoints,
@@ -30,10 +30,10 @@ use crate::{
     volumes::{self, Volumes},
 };
 
-/// A running agent; it ends when this is dropped. Its containers go on.
+/// A running agent, which stops when it is dropped. Its containers keep running.
 pub struct Agent {
     shared: Arc<Shared>,
-    tasks: Vec<JoinHandle<()>>,
+    tasks: TasksOwner,
     port: u16,
 }
 
@@ -88,9 +88,10 @@ impl Agent {
         let has_files = runtime.has_files();
         let volumes =
             Volumes::new(&env, &client, &config, objects.clone(), checkpoints.clone(), csi.clone(), has_files);
+        let (tasks, owner) = Tasks::new(&env);
         let shared = Arc::new(Shared {
             claims: Claims::new(&env, &client, objects.clone(), &config.root_dir, runtime.has_files())?,
-            probes: Probes::new(&env, runtime.clone(), &events, &config.address),
+            probes: Probes::new(&tasks, runtime.clone(), &events, &config.address),
             events,
             objects,
             checkpoints,
@@ -107,6 +108,7 @@ impl Agent {
             env: env.clone(),
             config,
             options,
+            tasks: tasks.clone(),
             logs,
             client,
             runtime,
@@ -119,37 +121,35 @@ impl Agent {
             polls_begun: 0.into(),
             observed: tokio::sync::watch::channel(0).0,
         });
-        let mut tasks = vec![
-            env.spawn(server::serve(shared.clone(), listener, tls)),
-            env.spawn(shared.clone().poll_runtime_forever()),
-            env.spawn(node_status::report_forever(shared.clone())),
-            env.spawn(node_lease::renew_forever(shared.clone())),
-            env.spawn(shared.clone().follow_pods()),
-            env.spawn(statics::follow_forever(shared.clone())),
-        ];
+        tasks.spawn(server::serve(shared.clone(), listener, tls));
+        tasks.spawn(shared.clone().poll_runtime_forever());
+        tasks.spawn(node_status::report_forever(shared.clone()));
+        tasks.spawn(node_lease::renew_forever(shared.clone()));
+        tasks.spawn(shared.clone().follow_pods());
+        tasks.spawn(statics::follow_forever(shared.clone()));
         if let Some(settings) = shared.config.settings.shutdown.clone() {
-            tasks.push(env.spawn(shutdown::watch_forever(shared.clone(), settings)));
+            tasks.spawn(shutdown::watch_forever(shared.clone(), settings));
         }
         if shared.runtime.has_files() {
-            tasks.push(env.spawn(cgroups::enforce_allocatable(shared.clone())));
-            tasks.push(env.spawn(logs::rotate_forever(shared.clone())));
-            tasks.push(env.spawn(volumes::refresh_forever(shared.clone())));
-            tasks.push(env.spawn(volumes::measure_forever(shared.clone())));
-            tasks.push(env.spawn(images::collect_forever(shared.clone())));
-            tasks.push(env.spawn(metrics::measure_forever(shared.clone())));
-            tasks.push(env.spawn(metrics::files::measure_forever(shared.clone())));
-            tasks.push(env.spawn(eviction::watch_forever(shared.clone())));
-            tasks.push(env.spawn(csi::follow_forever(shared.clone())));
-            tasks.push(env.spawn(csi::measure_forever(shared.clone())));
-            tasks.push(env.spawn(csi::keep_node_forever(shared.clone())));
-            tasks.push(env.spawn(oom::watch_forever(shared.clone())));
-            tasks.push(env.spawn(claims::follow_forever(shared.clone())));
+            tasks.spawn(cgroups::enforce_allocatable(shared.clone()));
+            tasks.spawn(logs::rotate_forever(shared.clone()));
+            tasks.spawn(volumes::refresh_forever(shared.clone()));
+            tasks.spawn(volumes::measure_forever(shared.clone()));
+            tasks.spawn(images::collect_forever(shared.clone()));
+            tasks.spawn(metrics::measure_forever(shared.clone()));
+            tasks.spawn(metrics::files::measure_forever(shared.clone()));
+            tasks.spawn(eviction::watch_forever(shared.clone()));
+            tasks.spawn(csi::follow_forever(shared.clone()));
+            tasks.spawn(csi::measure_forever(shared.clone()));
+            tasks.spawn(csi::keep_node_forever(shared.clone()));
+            tasks.spawn(oom::watch_forever(shared.clone()));
+            tasks.spawn(claims::follow_forever(shared.clone()));
             let folder = &shared.config.settings.plugin_dir;
             match plugins::prepare(folder) {
                 Ok(()) => {
-                    tasks.push(env.spawn(plugins::follow_forever(shared.clone())));
-                    tasks.push(env.spawn(devices::serve_forever(shared.clone())));
-                    tasks.push(env.spawn(pod_resources::serve_forever(shared.clone())));
+                    tasks.spawn(plugins::follow_forever(shared.clone()));
+                    tasks.spawn(devices::serve_forever(shared.clone()));
+                    tasks.spawn(pod_resources::serve_forever(shared.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -160,7 +160,7 @@ impl Agent {
                 }
             }
         }
-        Ok(Self { shared, tasks, port })
+        Ok(Self { shared, tasks: owner, port })
     }
 
     /// The port of its server.
@@ -175,9 +175,9 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        for task in &self.tasks {
-            task.abort();
-        }
+        self.tasks.stop();
+        // The workers refer to the shared state, so neither would ever be freed.
+        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner).workers.clear();
     }
 }
 

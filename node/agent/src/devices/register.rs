@@ -80,7 +80,7 @@ pub fn connect(
     }
     let client = DevicePluginClient::new(socket::channel(socket));
     let plugin = Plugin { client, options: options.unwrap_or_default(), devices: BTreeMap::new() };
-    let task = shared.env.spawn(follow(shared.clone(), resource.to_owned(), plugin));
+    let task = shared.tasks.spawn(follow(shared.clone(), resource.to_owned(), plugin));
     let earlier = shared.devices.state().followed.insert(resource.to_owned(), (socket.to_owned(), task));
     earlier.iter().for_each(|(_, task)| task.abort());
     Ok(())

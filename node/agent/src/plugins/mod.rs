@@ -66,7 +66,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
         for socket in found {
             followed.entry(socket).or_insert_with_key(|(path, ..)| {
                 let driver = Arc::new(Mutex::new(None));
-                let task = shared.env.spawn(register(shared.clone(), path.clone(), driver.clone()));
+                let task = shared.tasks.spawn(register(shared.clone(), path.clone(), driver.clone()));
                 Followed { task, driver }
             });
         }

@@ -15,12 +15,12 @@ use std::{
 
 use k8s_openapi::api::core::v1::{Pod, Probe};
 use keelstone_client::{EventRecorder, Object, ObjectRef};
-use keelstone_env::Env;
 use keelstone_metrics::Scrape;
 use prober::{Prober, Target};
 use tokio::{sync::Notify, task::AbortHandle};
 
 use crate::{
+    agent::Tasks,
     pod::{PodMemory, lock},
     runtime::{ContainerPhase, Runtime, SandboxState},
     worker::{reference, running},
@@ -43,7 +43,7 @@ impl fmt::Display for Kind {
 type ProbeKey = (String, String, Kind);
 
 pub struct Probes {
-    env: Env,
+    spawner: Tasks,
     runtime: Arc<dyn Runtime>,
     events: EventRecorder,
     node_address: String,
@@ -63,10 +63,10 @@ struct Task {
 type Results = [AtomicU64; 3];
 
 impl Probes {
-    pub fn new(env: &Env, runtime: Arc<dyn Runtime>, events: &EventRecorder, node_address: &str) -> Self {
-        let since = env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    pub(crate) fn new(spawner: &Tasks, runtime: Arc<dyn Runtime>, events: &EventRecorder, node_address: &str) -> Self {
+        let since = spawner.env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         Self {
-            env: env.clone(),
+            spawner: spawner.clone(),
             runtime,
             events: events.clone(),
             node_address: node_address.to_owned(),
@@ -128,7 +128,7 @@ impl Probes {
             let (container, results) = (target.container.name.clone(), Arc::<Results>::default());
             let prober = Prober {
                 results: results.clone(),
-                env: self.env.clone(),
+                env: self.spawner.env.clone(),
                 runtime: self.runtime.clone(),
                 events: self.events.clone(),
                 kind: key.2,
@@ -138,7 +138,7 @@ impl Probes {
                 wake: wake.clone(),
                 since_unix_ns: self.since_unix_ns,
             };
-            let abort = self.env.spawn(prober.run()).abort_handle();
+            let abort = self.spawner.spawn(prober.run()).abort_handle();
             tasks.insert(key, Task { abort, pod: ObjectRef::of(pod), container, results });
         }
     }

@@ -56,9 +56,8 @@ impl Process {
         Self { _agent: agent, runtime, threads }
     }
 
-    /// The tasks of pods outlive an agent that is dropped: they must not reach the runtime or write files any more.
+    /// Dropping the agent stops its tasks, but not the file writes that they have started.
     pub fn kill(self) {
-        self.runtime.silent.store(true, Ordering::SeqCst);
         self.threads.stop();
     }
 
