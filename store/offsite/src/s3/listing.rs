@@ -1,5 +1,6 @@
 //! Parses one page of a bucket listing.
 
+use jiff_1::Timestamp;
 use percent_encoding::percent_decode_str;
 use rusty_s3::actions::ListObjectsV2;
 
@@ -23,6 +24,7 @@ pub(super) fn parse(xml: &str) -> Result<Page, String> {
     if !content.contains("</ListBucketResult>") {
         return Err("there is no complete ListBucketResult".to_owned());
     }
+    let content = without_malformed_times(content);
     let page = ListObjectsV2::parse_response(&format!("{ROOT} xmlns=\"{NAMESPACE}\">{content}"));
     let page = page.map_err(|error| error.to_string())?;
     // The request asks for URL-encoded keys, but `rusty-s3` decodes them only if the response confirms the encoding.
@@ -37,6 +39,19 @@ pub(super) fn parse(xml: &str) -> Result<Page, String> {
     });
     let objects = objects.collect::<Option<_>>().ok_or("an object has no size")?;
     Ok(Page { objects, next_token: page.next_continuation_token })
+}
+
+/// `rusty-s3` would reject the whole page because of one such time.
+fn without_malformed_times(xml: &str) -> String {
+    let mut parts = xml.split("<LastModified>");
+    let mut kept = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once("</LastModified>") {
+            Some((time, rest)) if time.parse::<Timestamp>().is_err() => kept.push_str(rest),
+            _ => kept.extend(["<LastModified>", part]),
+        }
+    }
+    kept
 }
 
 #[cfg(test)]
@@ -72,9 +87,15 @@ mod tests {
     }
 
     #[test]
-    fn an_object_without_a_time_never_expires() {
-        let page = parse(&listing("", "<Contents><Key>a</Key><Size>0</Size></Contents>")).unwrap();
-        assert_eq!(page.objects[0].modified_unix_ms, u64::MAX);
+    fn an_object_without_a_valid_time_never_expires() {
+        let times = ["", "2020-12-01T20:43:11", "Tue, 01 Dec 2020 20:43:11 GMT"];
+        let elements = times.map(|time| format!("<LastModified>{time}</LastModified>"));
+        for element in elements.iter().map(String::as_str).chain(["", "<LastModified/>"]) {
+            let content = format!("{OBJECT}<Contents><Key>a</Key>{element}<Size>0</Size></Contents>{OBJECT}");
+            let page = parse(&listing("", &content)).unwrap();
+            let times: Vec<u64> = page.objects.iter().map(|object| object.modified_unix_ms).collect();
+            assert_eq!(times, [2_500, u64::MAX, 2_500], "{element}");
+        }
     }
 
     #[test]
