@@ -81,12 +81,11 @@ async fn judge(arguments: &Arguments, suite: &Suite, nodes: u32) -> Outcome<()> 
         parts.len(),
         suite.log().display()
     );
-    let mut retried = 0;
     for (number, part) in (1..).zip(&parts) {
         let procs =
             if gate(&part[0]) == SERIAL { 1 } else { arguments.procs.min(part.len().try_into().unwrap_or(u32::MAX)) };
         let run = run_and_repeat_lost(suite, &results, part, procs).await?;
-        retried += run.retried;
+        progress.retried += run.retried;
         let verdicts: Verdicts = run.verdicts.into_iter().filter(|(_, verdict)| *verdict != Verdict::NotRun).collect();
         let changes = results.take(&verdicts, &arguments.revision, arguments.accept);
         results.write(&arguments.results)?;
@@ -97,9 +96,10 @@ async fn judge(arguments: &Arguments, suite: &Suite, nodes: u32) -> Outcome<()> 
         say(suite, &verdicts);
         let (passed, minutes, left) = (crate::passed(&verdicts), begun.elapsed().as_secs() / 60, progress.left.len());
         println!(
-            "part {number} of {}: {passed} of {} passed; {left} are left after {minutes} min and {retried} retries",
+            "part {number} of {}: {passed} of {} passed; {left} are left after {minutes} min and {} retries",
             parts.len(),
-            part.len()
+            part.len(),
+            progress.retried
         );
         if suite.was_interrupted() {
             break;
@@ -184,25 +184,28 @@ struct Progress {
     left: Vec<String>,
     /// The tests that passed before and did not in this run; their lines of the results do not show it.
     lost: Vec<String>,
+    retried: usize,
 }
 
 impl Progress {
     /// Reads what [`Progress::text`] wrote for the same choice of tests; otherwise all of `chosen` are left.
     fn resume(choice: &str, kept: Option<&str>, chosen: &[String]) -> Self {
         let Some((_, lines)) = kept.and_then(|kept| kept.split_once('\n')).filter(|(first, _)| *first == choice) else {
-            return Self { left: chosen.to_vec(), lost: Vec::new() };
+            return Self { left: chosen.to_vec(), lost: Vec::new(), retried: 0 };
         };
         let marked = |mark: &str| {
             let has_mark = |name: &&String| lines.lines().any(|line| line.split_once('\t') == Some((mark, name)));
             chosen.iter().filter(has_mark).cloned().collect()
         };
-        Self { left: marked("left"), lost: marked("lost") }
+        let retried = lines.lines().find_map(|line| line.strip_prefix("retried\t")?.parse().ok()).unwrap_or_default();
+        Self { left: marked("left"), lost: marked("lost"), retried }
     }
 
     fn text(&self, choice: &str) -> String {
         let marked =
             |mark: &str, names: &[String]| names.iter().map(|name| [mark, "\t", name, "\n"].concat()).collect();
-        [format!("{choice}\n"), marked("left", &self.left), marked("lost", &self.lost)].concat()
+        [format!("{choice}\nretried\t{}\n", self.retried), marked("left", &self.left), marked("lost", &self.lost)]
+            .concat()
     }
 }
 
@@ -259,11 +262,14 @@ mod tests {
     #[test]
     fn a_run_goes_on_only_with_the_same_choice() {
         let all = names(&["a", "a b", "c"]);
-        let progress = Progress { left: names(&["a b"]), lost: names(&["c"]) };
+        let progress = Progress { left: names(&["a b"]), lost: names(&["c"]), retried: 2 };
         let kept = progress.text("all");
         assert_eq!(Progress::resume("all", Some(&kept), &all), progress);
         for (choice, kept) in [("serial", Some(&*kept)), ("all", Some("")), ("all", None)] {
-            assert_eq!(Progress::resume(choice, kept, &all), Progress { left: all.clone(), lost: Vec::new() });
+            assert_eq!(
+                Progress::resume(choice, kept, &all),
+                Progress { left: all.clone(), lost: Vec::new(), retried: 0 }
+            );
         }
     }
 }
