@@ -341,9 +341,9 @@ sim-speed: build-fuzz
 	@for load in idle loaded; do echo "$$load:"; time $(FUZZ) --case sim-tests/scenarios/speed/$$load.txt; done
 
 ## Inject known bugs one at a time and count the seeds that detect each
-## Options: BUG=name (only this bug)
+## Options: BUG=name (only this bug) FLAGS='--samples 1 --shrink-trials 0'
 bugs: build-fuzz
-	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG))
+	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG)) $(FLAGS)
 
 ## Inject the life cycle bugs, with one search for each
 ## Options: BUG=name

@@ -30,7 +30,8 @@ const CHECKS: [(&str, &str); 29] = [
     ("sim-lifecycle", "sim-lifecycle"),
     ("model", "model"),
     ("madsim", "madsim"),
-    ("bugs", "bugs"),
+    // Shrinking a finding takes up to 150 more runs, and cannot change the result.
+    ("bugs", "bugs FLAGS=--shrink-trials=0"),
     ("bugs-lifecycle", "bugs-lifecycle"),
     ("chaos", "chaos"),
     ("chaos-operator", "chaos-operator"),
