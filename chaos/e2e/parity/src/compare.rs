@@ -96,7 +96,7 @@ impl Pair<'_> {
         let mut script = program.script(&namespace);
         let [mut ours, mut theirs] =
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
-        let (mut codes, mut objects, mut definition) = (Vec::new(), BTreeMap::<String, Value>::new(), Value::Null);
+        let (mut codes, mut objects, mut definition) = (Vec::new(), Returned::default(), Value::Null);
         for (index, case) in script.cases.iter_mut().enumerate() {
             let their_turn = async {
                 let has_deleted =
@@ -141,7 +141,8 @@ impl Pair<'_> {
             let line = step.line.replace(NAMESPACE, &namespace);
             let is_meant =
                 |key: &str| name == Some(key) || name == Some("") && line.split(['/', '?']).any(|part| part == key);
-            let before = objects.iter().find(|(key, _)| is_meant(key)).map_or(&Value::Null, |(_, object)| object);
+            // A program of requests is named after its topic, and writes objects of several kinds.
+            let before = objects.find([&program.kind, meta::kind(&worded)], is_meant);
             let mismatch = Mismatch {
                 step,
                 setup: &program.setup,
@@ -157,8 +158,9 @@ impl Pair<'_> {
             if let Some(sentence) = intended::explain(&mismatch) {
                 return Ok(Verdict::Ended(sentence));
             }
-            let object = theirs.body.first().filter(|object| meta::kind(object) == program.kind && !case.is_dry_run());
-            objects.extend(object.map(|object| (meta::name(object).to_owned(), as_in_json(object))));
+            if let Some(object) = theirs.body.first().filter(|_| !case.is_dry_run()) {
+                objects.insert(object);
+            }
             if !step.awaited.is_empty() {
                 definition = worded.clone();
             }
@@ -178,6 +180,26 @@ impl Pair<'_> {
             return Ok(Verdict::Different(Finding { program, signature, recorded: script.to_string(), differences }));
         }
         Ok(Verdict::Same(codes))
+    }
+}
+
+/// The objects as kube-apiserver last returned them, by kind and name.
+#[derive(Default)]
+struct Returned(BTreeMap<String, BTreeMap<String, Value>>);
+
+impl Returned {
+    fn insert(&mut self, object: &Value) {
+        // A Status or a list has no name.
+        if !meta::name(object).is_empty() {
+            let by_name = self.0.entry(meta::kind(object).to_owned()).or_default();
+            by_name.insert(meta::name(object).to_owned(), as_in_json(object));
+        }
+    }
+
+    /// The first object of these kinds whose name is meant, or null.
+    fn find(&self, kinds: [&str; 2], is_meant: impl Fn(&str) -> bool) -> &Value {
+        let mut objects = kinds.into_iter().filter_map(|kind| self.0.get(kind)).flatten();
+        objects.find(|(name, _)| is_meant(name)).map_or(&Value::Null, |(_, object)| object)
     }
 }
 
@@ -226,6 +248,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_earlier_object_has_the_programs_kind_or_else_that_of_the_response() {
+        let object = |kind: &str| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "a"}});
+        let mut objects = Returned::default();
+        for kind in ["Service", "Pod"] {
+            objects.insert(&object(kind));
+        }
+        let found = |kinds, name: &str| meta::kind(objects.find(kinds, |known| known == name));
+        assert_eq!(found(["Service", "Pod"], "a"), "Service");
+        assert_eq!(found(["Managers", "Pod"], "a"), "Pod");
+        assert_eq!([found(["Managers", "Status"], "a"), found(["Managers", "Pod"], "b")], ["", ""]);
+    }
 
     #[test]
     fn a_timeout_is_no_answer_and_another_internal_error_is_one() {

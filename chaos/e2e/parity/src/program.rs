@@ -13,7 +13,7 @@ pub(crate) const TWICE: &str = "@twice@";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Program {
-    /// The kind that it writes.
+    /// The kind that it writes, or the topic of its requests.
     pub(crate) kind: String,
     /// Requests whose responses are not compared.
     pub(crate) setup: Vec<Step>,
