@@ -13,6 +13,8 @@ mod devices;
 mod disks;
 #[path = "agent/drivers.rs"]
 mod drivers;
+#[path = "agent/dropped.rs"]
+mod dropped;
 #[path = "../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
 #[path = "agent/guards.rs"]
@@ -312,18 +314,6 @@ async fn an_agent_that_returns_leaves_containers_alone() {
     let stays = before.iter().find(|s| s.pod.name == "stays").unwrap();
     assert_eq!(world.sandboxes(), std::slice::from_ref(stays));
     assert_eq!(world.status("stays")["containerStatuses"][0]["restartCount"], 0);
-}
-
-#[tokio::test]
-async fn no_task_of_a_dropped_agent_keeps_the_runtime() {
-    let world = World::new();
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
-    let agent = world.agent_with(world.api.client(), runtime.clone()).await;
-    let probe = json!({"exec": {"command": ["true"]}, "periodSeconds": 1});
-    world.pod("web", json!({"containers": [{"name": "main", "image": "i", "readinessProbe": probe}]}));
-    world.phase("web", "Running").await;
-    drop(agent);
-    world.until("the pod's worker and probe have stopped", || Arc::strong_count(&runtime) == 1).await;
 }
 
 #[tokio::test]

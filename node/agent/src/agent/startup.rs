@@ -7,7 +7,7 @@ use keelstone_env::Env;
 use keelstone_metrics::Scrape;
 use tokio::sync::Notify;
 
-use super::{Shared, Tasks, tasks::TasksOwner};
+use super::{Shared, Tasks};
 use crate::{
     cgroups,
     checkpoint::Checkpoints,
@@ -33,7 +33,6 @@ use crate::{
 /// A running agent, which stops when it is dropped. Its containers keep running.
 pub struct Agent {
     shared: Arc<Shared>,
-    tasks: TasksOwner,
     port: u16,
 }
 
@@ -88,7 +87,7 @@ impl Agent {
         let has_files = runtime.has_files();
         let volumes =
             Volumes::new(&env, &client, &config, objects.clone(), checkpoints.clone(), csi.clone(), has_files);
-        let (tasks, owner) = Tasks::new(&env);
+        let tasks = Tasks::new(&env);
         let shared = Arc::new(Shared {
             claims: Claims::new(&env, &client, objects.clone(), &config.root_dir, runtime.has_files())?,
             probes: Probes::new(&tasks, runtime.clone(), &events, &config.address),
@@ -121,6 +120,8 @@ impl Agent {
             polls_begun: 0.into(),
             observed: tokio::sync::watch::channel(0).0,
         });
+        // From here on, an interrupted start also stops the tasks.
+        let agent = Self { shared: shared.clone(), port };
         tasks.spawn(server::serve(shared.clone(), listener, tls));
         tasks.spawn(shared.clone().poll_runtime_forever());
         tasks.spawn(node_status::report_forever(shared.clone()));
@@ -160,7 +161,7 @@ impl Agent {
                 }
             }
         }
-        Ok(Self { shared, tasks: owner, port })
+        Ok(agent)
     }
 
     /// The port of its server.
@@ -175,7 +176,7 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        self.tasks.stop();
+        self.shared.tasks.stop();
         // The workers refer to the shared state, so neither would ever be freed.
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner).workers.clear();
     }

@@ -39,13 +39,13 @@ pub async fn serve(shared: Arc<Shared>, listener: Box<dyn Listener>, tls: Option
             Ok((io, address)) => {
                 let place = Arc::new(places.enter(&address));
                 let served = connection(shared.clone(), reviews.clone(), io, tls.clone(), place.clone());
-                drop(tokio::spawn(async move {
+                shared.tasks.spawn(async move {
                     tokio::select! {
                         biased;
                         () = place.displaced() => {}
                         () = served => {}
                     }
-                }));
+                });
             }
         }
     }

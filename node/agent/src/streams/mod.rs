@@ -151,7 +151,7 @@ async fn passed_on(mut call: Call, request: &StreamRequest) -> Result<Response<B
     let (headers, runtime) = ask(&call, request, call.method.clone(), headers).await?;
     let mut response = text(StatusCode::SWITCHING_PROTOCOLS, "");
     *response.headers_mut() = headers;
-    call.shared.env.spawn(async move {
+    call.shared.tasks.spawn(async move {
         if let Some((client, _permit)) = client.connection().await {
             upgrade::join(client, runtime).await;
         }
@@ -171,7 +171,7 @@ async fn translated<F: Future<Output = ()> + Send>(
     let accepted = socket::accept(&call.headers, protocol);
     let accepted = accepted.ok_or_else(|| bad("not a WebSocket handshake"))?;
     let (_, runtime) = ask(&call, request, Method::POST, upgrade::spdy_headers(&[streams])).await?;
-    call.shared.env.spawn(async move {
+    call.shared.tasks.spawn(async move {
         if let Some((client, _permit)) = client.connection().await {
             join(client, runtime).await;
         }

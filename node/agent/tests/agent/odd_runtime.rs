@@ -12,8 +12,12 @@ use std::{
 use async_trait::async_trait;
 use keelstone_agent::{
     images::ImageStore,
-    runtime::{ContainerSpec, ExecOutput, HollowRuntime, Runtime, RuntimeError, SandboxSpec, SandboxState},
+    runtime::{
+        ContainerSpec, ExecOutput, HollowRuntime, Runtime, RuntimeError, SandboxSpec, SandboxState, StreamRequest,
+        StreamServer,
+    },
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub struct Odd {
     pub hollow: HollowRuntime,
@@ -109,6 +113,18 @@ impl Runtime for Odd {
     async fn remove_sandbox(&self, id: &str) -> Result<(), RuntimeError> {
         self.answers()?;
         self.hollow.remove_sandbox(id).await
+    }
+
+    /// The server accepts any upgrade, and then is silent until the agent disconnects.
+    async fn streams(&self, _: &StreamRequest) -> Result<StreamServer, RuntimeError> {
+        let (near, mut far) = tokio::io::duplex(1 << 10);
+        tokio::spawn(async move {
+            far.read_u8().await?;
+            far.write_all(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n")
+                .await?;
+            far.read_to_end(&mut Vec::new()).await
+        });
+        Ok(StreamServer { io: Box::new(near), host: "runtime".parse().unwrap(), path: "/".parse().unwrap() })
     }
 
     async fn fetch_image(&self, _: &SandboxSpec, spec: &ContainerSpec) -> Result<(), RuntimeError> {
