@@ -141,8 +141,7 @@ impl Pair<'_> {
             let line = step.line.replace(NAMESPACE, &namespace);
             let is_meant =
                 |key: &str| name == Some(key) || name == Some("") && line.split(['/', '?']).any(|part| part == key);
-            // A program of requests is named after its topic, and writes objects of several kinds.
-            let before = objects.find([&program.kind, meta::kind(&worded)], is_meant);
+            let before = objects.find(program, &worded, is_meant);
             let mismatch = Mismatch {
                 step,
                 setup: &program.setup,
@@ -196,9 +195,10 @@ impl Returned {
         }
     }
 
-    /// The first object of these kinds whose name is meant, or null.
-    fn find(&self, kinds: [&str; 2], is_meant: impl Fn(&str) -> bool) -> &Value {
-        let mut objects = kinds.into_iter().filter_map(|kind| self.0.get(kind)).flatten();
+    /// The first object of the program's kind whose name is meant, or null. In a topic, the response's kind also counts.
+    fn find(&self, program: &Program, response: &Value, is_meant: impl Fn(&str) -> bool) -> &Value {
+        let kinds = std::iter::once(program.kind.as_str()).chain(program.is_topic.then(|| meta::kind(response)));
+        let mut objects = kinds.filter_map(|kind| self.0.get(kind)).flatten();
         objects.find(|(name, _)| is_meant(name)).map_or(&Value::Null, |(_, object)| object)
     }
 }
@@ -250,16 +250,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_object_has_the_programs_kind_or_else_that_of_the_response() {
+    fn an_earlier_object_has_the_programs_kind_or_in_a_topic_that_of_the_response() {
         let object = |kind: &str| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "a"}});
         let mut objects = Returned::default();
         for kind in ["Service", "Pod"] {
             objects.insert(&object(kind));
         }
-        let found = |kinds, name: &str| meta::kind(objects.find(kinds, |known| known == name));
-        assert_eq!(found(["Service", "Pod"], "a"), "Service");
-        assert_eq!(found(["Managers", "Pod"], "a"), "Pod");
-        assert_eq!([found(["Managers", "Status"], "a"), found(["Managers", "Pod"], "b")], ["", ""]);
+        for (kind, is_topic, response, name, expected) in [
+            ("Service", false, "Pod", "a", "Service"),
+            ("Secret", false, "Pod", "a", ""),
+            ("Managers", true, "Pod", "a", "Pod"),
+            ("Managers", true, "Status", "a", ""),
+            ("Managers", true, "Pod", "b", ""),
+        ] {
+            let program = Program { kind: kind.into(), is_topic, setup: Vec::new(), steps: Vec::new() };
+            let found = objects.find(&program, &object(response), |known| known == name);
+            assert_eq!(meta::kind(found), expected, "{kind}, {response}, {name}");
+        }
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub(crate) const TWICE: &str = "@twice@";
 pub struct Program {
     /// The kind that it writes, or the topic of its requests.
     pub(crate) kind: String,
+    /// Set if `kind` is a topic, whose requests write objects of several kinds.
+    pub(crate) is_topic: bool,
     /// Requests whose responses are not compared.
     pub(crate) setup: Vec<Step>,
     pub(crate) steps: Vec<Step>,

@@ -57,7 +57,7 @@ mod tests {
 
     fn program(bodies: impl IntoIterator<Item = Value>) -> Program {
         let steps = bodies.into_iter().map(|body| Step::new("step", "POST", "/").body("json", body)).collect();
-        Program { kind: "Thing".into(), setup: Vec::new(), steps }
+        Program { kind: "Thing".into(), is_topic: false, setup: Vec::new(), steps }
     }
 
     #[tokio::test]

@@ -158,7 +158,7 @@ fn program_for(seed: u64, mut random: StdRng, revisions: &[Kind]) -> Program {
         steps.extend(generator.requests(count));
     }
     steps.extend(generator.end(!later.is_empty()));
-    Program { kind: kind.kind.clone(), setup, steps }
+    Program { kind: kind.kind.clone(), is_topic: false, setup, steps }
 }
 
 /// The kind that the seed's program writes.

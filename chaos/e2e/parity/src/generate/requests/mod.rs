@@ -105,7 +105,7 @@ pub fn program(seed: u64) -> Program {
     let last = setup.pop().map(|step| step.header("Save", "start /metadata/resourceVersion").header("Pause", pause));
     setup.extend(last);
     let steps = (0..topic.steps.unwrap_or(STEPS)).filter_map(|_| topic.step(random)).collect();
-    Program { kind: topic.name.clone(), setup, steps }
+    Program { kind: topic.name.clone(), is_topic: true, setup, steps }
 }
 
 pub fn topic_of(seed: u64) -> String {
