@@ -174,6 +174,9 @@ async fn remove_sandboxes(agent: &Service) -> Result<(), keelstone_agent::Runtim
     for sandbox in host::sandboxes(&runtime).await? {
         runtime.remove_sandbox(&sandbox.id).await?;
         println!("removed a sandbox of the pod {}/{}", sandbox.pod.namespace, sandbox.pod.name);
+        if containerd::kill_abandoned_shim(&sandbox.id) {
+            println!("killed its shim, which containerd had abandoned");
+        }
     }
     Ok(())
 }

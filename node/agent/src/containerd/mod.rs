@@ -15,7 +15,7 @@ use std::{
 
 pub use image::BUSYBOX_IMAGE;
 use keelstone_programs::bundle;
-pub use sweep::{clean, end_containers};
+pub use sweep::{clean, end_containers, kill_abandoned_shim};
 
 pub use crate::mounts::below as mounts_below;
 

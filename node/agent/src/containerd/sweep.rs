@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::Env;
+use keelstone_env::{Env, eventually_blocking};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
@@ -26,6 +26,8 @@ use crate::{
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 const GONE_WAIT: Duration = Duration::from_secs(3);
+/// A shim that exits normally also removes its socket.
+const SHIM_EXIT_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Ends everything that runs in a worker's containers: in good order if its containerd answers (networks
@@ -46,6 +48,19 @@ pub fn end_containers(cluster_dir: &Path, runtime: &str, worker: &str, pod_cidr:
     // The supervisors last: they note how their containers ended.
     end(&inside);
     end(&processes_with(&mark));
+}
+
+/// Kills the shim of a removed sandbox if it does not exit. Returns whether that was necessary.
+///
+/// If a shim needs more than 100 ms to accept a connection, containerd gives its socket to a second shim. After
+/// containerd has restarted, it can no longer tell the first one to exit.
+pub fn kill_abandoned_shim(sandbox: &str) -> bool {
+    let mark = format!("\0-id\0{sandbox}\0");
+    let is_abandoned = !eventually_blocking(SHIM_EXIT_WAIT, POLL, || processes_with(&mark).is_empty());
+    if is_abandoned {
+        end(&processes_with(&mark));
+    }
+    is_abandoned
 }
 
 /// Kills the processes and waits for their end: a killed process holds its mounts and cgroups until it next runs.

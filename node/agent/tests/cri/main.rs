@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use bed::{Bed, processes_with, read, script, words};
 use keelstone_agent::{
+    containerd,
     logs::Rotation,
     runtime::{ContainerPhase, ContainerSpec, ContainerState, Mount, Profile, Runtime, RuntimeError, SandboxSpec},
 };
@@ -174,6 +175,33 @@ async fn a_renamed_log_is_followed_by_a_new_one() {
     let numbers: Vec<usize> = text.lines().filter_map(|l| l.rsplit(' ').next()?.parse().ok()).collect();
     assert_eq!(numbers, (1..=numbers.len()).collect::<Vec<_>>());
     assert!(!read(&log).is_empty());
+}
+
+#[tokio::test]
+async fn a_shim_that_containerd_has_abandoned_is_killed() {
+    let Some(mut bed) = Bed::new() else { return };
+    let mut sandboxes = Vec::new();
+    // Only containerd 1 keeps the address of a shim's socket in this file.
+    for (name, is_abandoned) in [("abandoned", bed::is_containerd_1()), ("normal", false)] {
+        let spec = bed.sandbox(name);
+        let sandbox = bed.runtime.start_sandbox(&spec).await.unwrap();
+        if is_abandoned {
+            // As containerd does when the shim is slow to accept a connection.
+            let task =
+                bed.containerd.socket().with_file_name("state/io.containerd.runtime.v2.task/k8s.io").join(&sandbox);
+            std::fs::remove_file(read(&task.join("address")).trim_start_matches("unix://")).unwrap();
+        }
+        let container = bed.runtime.start_container(&sandbox, &spec, &script("main", "sleep 1011")).await.unwrap();
+        sandboxes.push((sandbox, container, is_abandoned));
+    }
+    bed.kill();
+    bed.start();
+    for (sandbox, container, is_abandoned) in sandboxes {
+        bed.until(&container, |_| true).await;
+        bed.runtime.remove_sandbox(&sandbox).await.unwrap();
+        assert_eq!(containerd::kill_abandoned_shim(&sandbox), is_abandoned);
+        assert_eq!(processes_with(&sandbox), [""; 0]);
+    }
 }
 
 #[tokio::test]
