@@ -48,6 +48,7 @@ fn masters_are_restored_from_a_snapshot_and_start_with_the_flags_that_they_had()
     let status = |dir: &str| String::from_utf8(run(&["store", "backup", "--status", "--dir", dir]).stdout).unwrap();
     let revision = |status: String| status.split([' ', ',']).find_map(|word| word.parse::<i64>().ok());
     eventually("the restored cluster is backed up", || revision(status(&path("backup"))) > Some(1_000_000_000));
-    let aside = fs::read_dir(path("backup")).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir());
-    ok(&["store", "verify", aside.expect("the old backup is kept").to_str().unwrap()]);
+    let mut entries = fs::read_dir(path("backup")).unwrap().map(Result::unwrap);
+    let aside = entries.find(|entry| entry.file_name().to_string_lossy().starts_with("cluster-"));
+    ok(&["store", "verify", aside.expect("the old backup is kept").path().to_str().unwrap()]);
 }
