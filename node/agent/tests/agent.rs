@@ -87,8 +87,12 @@ impl World {
         self.agent_of(self.api.client()).await
     }
 
+    fn hollow(&self) -> HollowRuntime {
+        HollowRuntime::new(Env::os(), self.machine.clone(), "10.88.1")
+    }
+
     async fn agent_of(&self, client: Client) -> Agent {
-        self.agent_with(client, Arc::new(HollowRuntime::new(Env::os(), self.machine.clone(), "10.88.1"))).await
+        self.agent_with(client, Arc::new(self.hollow())).await
     }
 
     async fn agent_with(&self, client: Client, runtime: Arc<dyn Runtime>) -> Agent {

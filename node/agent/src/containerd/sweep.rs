@@ -68,12 +68,7 @@ fn end(pids: &[i32]) {
     for pid in pids {
         let _ = kill(Pid::from_raw(*pid), Signal::SIGKILL);
     }
-    for _ in 0..GONE_WAIT.as_millis() / POLL.as_millis() {
-        if !pids.iter().any(|pid| runs(*pid)) {
-            break;
-        }
-        std::thread::sleep(POLL);
-    }
+    let _ = eventually_blocking(GONE_WAIT, POLL, || !pids.iter().any(|pid| runs(*pid)));
 }
 
 /// Asks the worker's containerd, if it is there, to stop all sandboxes.

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{Agent, Arc, Duration, Env, HollowRuntime, NODE, World, plain};
+use super::{Agent, Arc, Duration, Env, NODE, World, plain};
 
 /// An agent that reads its Node only once by itself.
 async fn agent(world: &World) -> Agent {
     let mut config = world.config();
     config.status_period = Duration::from_secs(3600);
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     let agent = Agent::start(Env::os(), config, world.api.client(), runtime).await.unwrap();
     let is_ready = || world.api.get("nodes", "", NODE).is_some_and(|node| node["status"]["conditions"].is_array());
     world.until("the node is registered", is_ready).await;

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use tokio::net::UnixListener;
 use tonic::{Request, Response, Status, transport::Server};
 
-use super::{Agent, Arc, Env, HollowRuntime, World, fake::Fault, may_mount, odd_runtime::Odd, outage::Process};
+use super::{Agent, Arc, World, fake::Fault, may_mount, odd_runtime::Odd, outage::Process};
 
 const NAME: &str = "d.example";
 
@@ -139,7 +139,7 @@ impl Registration for Driver {
 }
 
 async fn agent(world: &World) -> (Agent, Arc<Odd>) {
-    let mut runtime = Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let mut runtime = Odd::new(world.hollow());
     runtime.files = true;
     let runtime = Arc::new(runtime);
     (world.agent_with(world.api.client(), runtime.clone()).await, runtime)

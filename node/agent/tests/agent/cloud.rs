@@ -3,7 +3,7 @@
 use keelstone_agent::{NodeOptions, parse_taint};
 use serde_json::json;
 
-use super::{Agent, Arc, Env, HollowRuntime, NODE, World};
+use super::{Agent, Arc, Env, NODE, World};
 
 const PROVIDED: &str = "alpha.kubernetes.io/provided-node-ip";
 
@@ -17,7 +17,7 @@ async fn a_node_of_a_cloud_registers_uninitialized_and_leaves_its_addresses_to_t
     options.taints = vec![parse_taint("gpu=big:NoExecute").unwrap()];
     let mut config = world.config();
     config.settings.address_ipv6 = Some("fd00::1".into());
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     let agent = Agent::start_with(Env::os(), config, options, world.api.client(), runtime).await.unwrap();
     let reports = || node()["status"]["capacity"]["cpu"] == "2";
     world.until("it reports", reports).await;

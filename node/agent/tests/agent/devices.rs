@@ -27,7 +27,7 @@ use tonic::{
     transport::{Channel, Endpoint, Server},
 };
 
-use super::{Arc, Env, HollowRuntime, NODE, World, drivers::agent, odd_runtime::Odd};
+use super::{Arc, NODE, World, drivers::agent, odd_runtime::Odd};
 
 const RESOURCE: &str = "example.com/gpu";
 
@@ -142,7 +142,7 @@ pub async fn lister(world: &World) -> PodResourcesListerClient<Channel> {
 #[tokio::test]
 async fn a_device_is_offered_and_given_to_one_pod_at_a_time() {
     let world = World::new();
-    let mut runtime = Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let mut runtime = Odd::new(world.hollow());
     runtime.files = true;
     let specs = runtime.specs.clone();
     let _agent = world.agent_with(world.api.client(), Arc::new(runtime)).await;

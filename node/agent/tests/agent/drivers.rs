@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tonic::{Code, Request};
 
-use super::{Agent, Arc, Env, HollowRuntime, NODE, World, fake::Fault, may_mount, odd_runtime::Odd, outage::Process};
+use super::{Agent, Arc, NODE, World, fake::Fault, may_mount, odd_runtime::Odd, outage::Process};
 
 const NAME: &str = "d.example";
 const ENDPOINT: &str = "/var/lib/kubelet/plugins/d.example/csi.sock";
@@ -73,7 +73,7 @@ impl Drop for Storage {
 }
 
 pub async fn agent(world: &World) -> Agent {
-    let mut runtime = Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let mut runtime = Odd::new(world.hollow());
     runtime.files = true;
     world.agent_with(world.api.client(), Arc::new(runtime)).await
 }

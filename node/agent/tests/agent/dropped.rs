@@ -4,11 +4,11 @@ use keelstone_env::BoxedIo;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{Agent, Arc, Env, HollowRuntime, WAIT, World, odd_runtime::Odd};
+use super::{Agent, Arc, Env, WAIT, World, odd_runtime::Odd};
 
 /// An agent with the running pod `web`, which has a probe and a long `preStop` hook.
 async fn agent(world: &World) -> (Agent, Arc<Odd>) {
-    let runtime = Arc::new(Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1")));
+    let runtime = Arc::new(Odd::new(world.hollow()));
     let agent = world.agent_with(world.api.client(), runtime.clone()).await;
     let container = json!({
         "name": "main", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 600}}},

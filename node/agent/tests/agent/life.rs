@@ -9,16 +9,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full};
-use keelstone_agent::{Agent, runtime::HollowRuntime};
+use keelstone_agent::Agent;
 use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::Env;
 use serde_json::{Value, json};
 
 use super::{NODE, World, fake::FakeApi, odd_runtime::Odd, plain};
-
-fn odd(world: &World) -> Odd {
-    Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"))
-}
 
 fn sleeps_before_its_end(seconds: u64, grace_s: u64) -> Value {
     let hook = json!({"preStop": {"sleep": {"seconds": seconds}}});
@@ -33,7 +29,7 @@ fn gone(world: &World, name: &str) -> bool {
 #[tokio::test]
 async fn the_hook_and_the_stop_share_one_grace_period() {
     let world = World::new();
-    let runtime = Arc::new(odd(&world));
+    let runtime = Arc::new(Odd::new(world.hollow()));
     let _agent = world.agent_with(world.api.client(), runtime.clone()).await;
     world.pod("web", sleeps_before_its_end(1, 30));
     world.phase("web", "Running").await;
@@ -47,7 +43,7 @@ async fn the_hook_and_the_stop_share_one_grace_period() {
 #[tokio::test]
 async fn a_shorter_grace_period_interrupts_the_stop_under_way() {
     let world = World::new();
-    let runtime = Arc::new(Odd { stubborn: true, ..odd(&world) });
+    let runtime = Arc::new(Odd { stubborn: true, ..Odd::new(world.hollow()) });
     let _agent = world.agent_with(world.api.client(), runtime.clone()).await;
     // One waits for its hook, the other for its container.
     world.pod("hook", sleeps_before_its_end(1000, 1000));
@@ -70,7 +66,7 @@ async fn a_shorter_grace_period_interrupts_the_stop_under_way() {
 #[tokio::test]
 async fn a_pod_that_cannot_start_holds_nobody_up_and_ends_at_once() {
     let world = World::new();
-    let runtime = Odd { absent: ["far".to_owned()].into(), ..odd(&world) };
+    let runtime = Odd { absent: ["far".to_owned()].into(), ..Odd::new(world.hollow()) };
     let _agent = world.agent_with(world.api.client(), Arc::new(runtime)).await;
     let containers = json!([{"name": "near", "image": "i"}, {"name": "far", "image": "far"}]);
     world.pod("waits", json!({"containers": containers}));
@@ -88,7 +84,7 @@ async fn a_pod_that_cannot_start_holds_nobody_up_and_ends_at_once() {
 #[tokio::test]
 async fn a_silent_runtime_makes_the_node_not_ready_and_harms_nobody() {
     let world = World::new();
-    let runtime = odd(&world);
+    let runtime = Odd::new(world.hollow());
     let silent = runtime.silent.clone();
     let _agent = world.agent_with(world.api.client(), Arc::new(runtime)).await;
     let probe = json!({"exec": {"command": ["true"]}, "periodSeconds": 1, "failureThreshold": 1});
@@ -116,7 +112,7 @@ async fn a_silent_runtime_makes_the_node_not_ready_and_harms_nobody() {
 #[tokio::test]
 async fn a_container_that_has_exited_is_not_stopped_for_its_probe() {
     let (world, env) = (World::new(), Env::os());
-    let (runtime, mut config) = (Odd { network: true, ..odd(&world) }, world.config());
+    let (runtime, mut config) = (Odd { network: true, ..Odd::new(world.hollow()) }, world.config());
     // The probe notices the exit before any poll does.
     config.clock.observe_every = Duration::from_secs(3_600);
     let stops = runtime.stops.clone();
@@ -189,7 +185,7 @@ async fn a_static_pod_runs_without_the_api_and_is_mirrored() {
 #[tokio::test]
 async fn a_list_that_began_before_a_start_does_not_repeat_it() {
     let world = World::new();
-    let odd = Odd { list_delay: Duration::from_millis(150), ..odd(&world) };
+    let odd = Odd { list_delay: Duration::from_millis(150), ..Odd::new(world.hollow()) };
     let _agent = world.agent_with(world.api.client(), Arc::new(odd)).await;
     let names = ["a", "b", "c", "d", "e", "f"];
     for name in names {
@@ -223,7 +219,7 @@ async fn probes_and_hooks_of_a_hollow_pod_succeed_without_a_connection() {
 #[tokio::test]
 async fn a_pod_that_is_deleted_at_any_moment_of_its_start_fails_only_when_nothing_runs() {
     let w = &World::new();
-    let mut runtime = odd(w);
+    let mut runtime = Odd::new(w.hollow());
     (runtime.start_delay, runtime.list_delay) = (Duration::from_millis(300), Duration::from_millis(100));
     let _agent = w.agent_with(w.api.client(), Arc::new(runtime)).await;
     let delete_after = |ms: u64| async move {

@@ -21,7 +21,7 @@ use keelstone_env::TlsFiles;
 use serde_json::{Value, json};
 
 use super::{
-    Agent, Arc, Duration, Env, HollowRuntime, World,
+    Agent, Arc, Duration, Env, World,
     fake::{FakeApi, Fault},
     may_mount,
     odd_runtime::Odd,
@@ -45,9 +45,8 @@ impl Process {
     }
 
     async fn with_images(world: &World, images: Option<Arc<dyn ImageStore>>) -> Self {
-        let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
         let client = Client::new(Env::os(), WithTokens(world.api.clone()));
-        Self::with(world, NodeOptions::default(), client, Odd { images, ..Odd::new(hollow) }).await
+        Self::with(world, NodeOptions::default(), client, Odd { images, ..Odd::new(world.hollow()) }).await
     }
 
     async fn with(world: &World, options: NodeOptions, client: Client, runtime: Odd) -> Self {
@@ -338,8 +337,7 @@ async fn a_pod_whose_deletion_was_seen_is_not_restarted_by_a_new_agent() {
         return;
     }
     let world = World::new();
-    let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
-    let runtime = Odd { stubborn: true, ..Odd::new(hollow) };
+    let runtime = Odd { stubborn: true, ..Odd::new(world.hollow()) };
     let first = Process::with(&world, NodeOptions::default(), world.api.client(), runtime).await;
     world.pod("web", plain());
     world.phase("web", "Running").await;
@@ -382,9 +380,8 @@ impl Transport for Quirky {
 }
 
 async fn with_quirks(world: &World, quirks: &Arc<Quirks>) -> Process {
-    let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
     let client = Client::new(Env::os(), Quirky(world.api.clone(), quirks.clone()));
-    Process::with(world, NodeOptions::default(), client, Odd::new(hollow)).await
+    Process::with(world, NodeOptions::default(), client, Odd::new(world.hollow())).await
 }
 
 /// Runs the pod `web` up to its init container. Its other containers take their variables from the Secret `keys`.
@@ -505,7 +502,7 @@ async fn pods_get_new_tokens_and_root_certificates_soon_after_the_nodes_own_file
     let (world, key, issued) = (World::new(), Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
     let (ca, mut options) = (world.dir.path().join("ca.crt"), NodeOptions::default());
     options.tls_files = Some(TlsFiles { ca: Some(ca.clone()), ..TlsFiles::default() });
-    let runtime = Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Odd::new(world.hollow());
     let client = Client::new(Env::os(), WithKeys { api: world.api.clone(), key: key.clone(), issued: issued.clone() });
     let process = Process::with(&world, options, client, runtime).await;
     put(&world, "configmaps", "root", json!({"data": {"ca.crt": "old"}}));

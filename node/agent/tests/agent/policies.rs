@@ -10,7 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_agent::{Agent, NetworkGate, PolicyCondition, runtime::HollowRuntime};
+use keelstone_agent::{Agent, NetworkGate, PolicyCondition};
 use keelstone_env::Env;
 
 use crate::{NODE, World, plain};
@@ -44,7 +44,7 @@ async fn a_new_pod_waits_for_its_rules_and_a_crashed_container_does_not() {
     let gate = Arc::new(Gate { is_broken: true.into() });
     let mut config = world.config();
     config.settings.network_gate = Some(gate.clone());
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     let _agent = Agent::start(Env::os(), config, world.api.client(), runtime).await.unwrap();
     let condition_is = |status: &str| {
         let node = world.api.get("nodes", "", NODE).unwrap_or_default();

@@ -5,9 +5,7 @@ use std::sync::atomic::Ordering;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use super::{
-    Agent, Arc, Env, HollowRuntime, NODE, World, may_mount, mounting, odd_runtime::Odd, outage::PrivateImage, plain,
-};
+use super::{Agent, Arc, Env, NODE, World, may_mount, mounting, odd_runtime::Odd, outage::PrivateImage, plain};
 
 #[tokio::test]
 async fn a_volume_without_its_source_is_a_failed_mount() {
@@ -47,8 +45,7 @@ async fn a_volume_without_its_source_is_a_failed_mount() {
 async fn a_volume_is_reported_before_the_image_and_the_image_before_the_environment() {
     let world = World::new();
     let images = Arc::new(PrivateImage::default());
-    let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
-    let runtime = Arc::new(Odd { images: Some(images), ..Odd::new(hollow) });
+    let runtime = Arc::new(Odd { images: Some(images), ..Odd::new(world.hollow()) });
     let _agent = world.agent_with(world.api.client(), runtime).await;
     for (name, mut spec, reason) in [
         ("volume", mounting(json!({"secret": {"secretName": "absent"}})), "ContainerCreating"),
@@ -66,7 +63,7 @@ async fn a_volume_is_reported_before_the_image_and_the_image_before_the_environm
 #[tokio::test]
 async fn probes_follow_redirects_as_go_does() {
     let world = World::new();
-    let runtime = Odd { network: true, ..Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1")) };
+    let runtime = Odd { network: true, ..Odd::new(world.hollow()) };
     let _agent = world.agent_with(world.api.client(), Arc::new(runtime)).await;
     let cases = [
         (302, "ill", "Unhealthy"),
@@ -118,7 +115,7 @@ async fn a_node_has_the_beta_labels_of_its_system_and_architecture() {
     config
         .labels
         .extend([("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "arm64")].map(|(k, v)| (k.into(), v.into())));
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     let _agent = Agent::start(Env::os(), config, world.api.client(), runtime).await.unwrap();
     let label = |name: &str| world.api.get("nodes", "", NODE).unwrap()["metadata"]["labels"][name].clone();
     world.until("labelled", || label("beta.kubernetes.io/os") == "linux").await;
@@ -132,8 +129,7 @@ async fn a_node_has_an_event_for_each_change() {
     }
     let world = World::new();
     world.api.put("nodes", json!({"metadata": {"name": NODE}, "status": {"nodeInfo": {"bootID": "earlier"}}}));
-    let runtime =
-        Arc::new(Odd { files: true, ..Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1")) });
+    let runtime = Arc::new(Odd { files: true, ..Odd::new(world.hollow()) });
     let _agent = world.agent_with(world.api.client(), runtime.clone()).await;
     let has = |reason: &str| world.events().contains(&format!("{reason}: Node n1 status is now: {reason}"));
     world.until("ready", || has("NodeReady")).await;

@@ -12,7 +12,7 @@ use keelstone_client::{Body, Client, Transport, TransportError};
 use serde_json::{Value, json};
 
 use super::{
-    Agent, AgentConfig, Arc, Duration, Env, HollowRuntime, NODE, World,
+    Agent, AgentConfig, Arc, Duration, Env, NODE, World,
     fake::{FakeApi, Fault},
     plain,
 };
@@ -156,7 +156,7 @@ async fn a_status_that_was_undone_before_any_event_is_written_again() {
 }
 
 async fn agent_at(world: &World, address: &str) -> std::io::Result<Agent> {
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     let config = AgentConfig { address: address.into(), ..world.config() };
     Agent::start(Env::os(), config, world.api.client(), runtime).await
 }

@@ -11,7 +11,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{Agent, Arc, Env, HollowRuntime, WAIT, World, fake::FakeApi};
+use super::{Agent, Arc, Env, WAIT, World, fake::FakeApi};
 
 struct Authority {
     certificate: String,
@@ -71,7 +71,7 @@ async fn agent(world: &World, authority: &Authority) -> Agent {
     let (certificate, key) = authority.issue("system:node:n1", "system:nodes");
     let tls = ServerTls { certificate, key, client_ca: Some(authority.certificate.clone()), ..ServerTls::default() };
     let config = AgentConfig { server_tls: Some(tls), ..world.config() };
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     Agent::start(Env::os(), config, Client::new(Env::os(), NamedRights(world.api.clone())), runtime).await.unwrap()
 }
 

@@ -3,7 +3,7 @@
 use std::{any::Any, io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use keelstone_agent::{Agent, Power, ShutdownSettings, runtime::HollowRuntime};
+use keelstone_agent::{Agent, Power, ShutdownSettings};
 use keelstone_env::Env;
 use serde_json::json;
 use tokio::sync::{Mutex, mpsc};
@@ -39,7 +39,7 @@ async fn pods_end_before_the_machine_does() {
         grace: Duration::from_secs(20),
         critical_grace: Duration::from_secs(10),
     });
-    let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
+    let runtime = Arc::new(world.hollow());
     let _agent = Agent::start(Env::os(), config, world.api.client(), runtime).await.unwrap();
     let mut critical = plain();
     critical["priority"] = json!(2_000_000_000);
