@@ -28,7 +28,8 @@ pub struct DashboardArguments {
 }
 
 pub async fn run(arguments: DashboardArguments) -> Result<(), Failure> {
-    let (servers, port) = (Servers::connect(&arguments.cluster).await?, arguments.port);
+    // The page repeats its requests, and should leave a frozen master soon.
+    let (servers, port) = (Servers::with_timeout_factor(&arguments.cluster, 1).await?, arguments.port);
     let context = Context { servers, flags: arguments.cluster.words()? };
     let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(context)).await;
     let dashboard =

@@ -21,6 +21,8 @@ use crate::{
 
 /// A token that is refused is read anew, at most this often.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(10);
+/// The client's own timeouts suit a process that retries forever. With them, a command gives up on a busy master.
+const COMMAND_TIMEOUT_FACTOR: u32 = 4;
 
 pub struct Servers {
     pub each: Vec<UserServer>,
@@ -36,12 +38,18 @@ pub struct UserServer {
 struct User {
     config: UserConfig,
     tls: ClientTls,
+    timeout_factor: u32,
     /// With the time of the last login.
     headers: RwLock<(Instant, HeaderMap)>,
 }
 
 impl Servers {
     pub async fn connect(arguments: &KubeconfigArguments) -> Result<Self, Failure> {
+        Self::with_timeout_factor(arguments, COMMAND_TIMEOUT_FACTOR).await
+    }
+
+    /// See [`TcpTransport::with_timeout_factor`].
+    pub async fn with_timeout_factor(arguments: &KubeconfigArguments, timeout_factor: u32) -> Result<Self, Failure> {
         let (env, config) = (Env::os(), arguments.read().map_err(Failure::Usage)?);
         let login = config.login().map_err(Failure::Usage)?;
         let ca = match config.ca.clone() {
@@ -49,7 +57,8 @@ impl Servers {
             None => machine_authorities(&env).await,
         };
         let tls = ClientTls { ca, identity: login.identity, alpn: Vec::new() };
-        let user = Arc::new(User { config, tls, headers: RwLock::new((Instant::now(), login.headers)) });
+        let user =
+            Arc::new(User { config, tls, timeout_factor, headers: RwLock::new((Instant::now(), login.headers)) });
         let each = user.config.servers.iter().map(|address| user.server(vec![address.clone()]));
         Ok(Self { each: each.collect::<Result<_, _>>()?, any: user.server(user.config.servers.clone())? })
     }
@@ -90,7 +99,8 @@ impl Transport for UserServer {
 
 impl User {
     fn server(self: &Arc<Self>, addresses: Vec<String>) -> Result<UserServer, Failure> {
-        let transport = TcpTransport::new(&Env::os(), TcpOptions::new(addresses).tls(self.tls.clone()));
+        let options = TcpOptions::new(addresses).tls(self.tls.clone());
+        let transport = TcpTransport::with_timeout_factor(&Env::os(), options, self.timeout_factor);
         let transport = transport.map_err(|error| Failure::Usage(format!("the kubeconfig cannot be used: {error}")))?;
         Ok(UserServer { transport, user: self.clone() })
     }

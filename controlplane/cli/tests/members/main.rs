@@ -26,6 +26,7 @@ mod restore;
 mod rootless;
 mod s3;
 mod site;
+mod slow;
 mod space;
 mod status;
 mod upgrade;

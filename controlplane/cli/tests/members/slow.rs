@@ -1,0 +1,54 @@
+//! Commands against a master that is slow to accept connections, as on a small or busy machine.
+
+use std::{fs, time::Duration};
+
+use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream},
+    runtime::Runtime,
+    time::sleep,
+};
+
+use crate::{
+    common::{eventually, ok, run},
+    masters::{CONFIG_MAPS, Cluster},
+};
+
+/// Longer than the masters' own clients wait before they try another master.
+const HANDSHAKE_DELAY: Duration = Duration::from_millis(keelstone_client::constants::CONNECT_MS_MAX + 300);
+
+async fn relay_slowly(listener: TcpListener, port: u16) {
+    while let Ok((mut client, _)) = listener.accept().await {
+        tokio::spawn(async move {
+            sleep(HANDSHAKE_DELAY).await;
+            copy_bidirectional(&mut client, &mut TcpStream::connect(("127.0.0.1", port)).await?).await
+        });
+    }
+}
+
+/// Writes a kubeconfig whose servers are all that relay.
+fn slow_kubeconfig(cluster: &Cluster, runtime: &Runtime) -> String {
+    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+    let server = format!("    server: https://{}", listener.local_addr().unwrap());
+    runtime.spawn(relay_slowly(listener, cluster.port(0, "api_port")));
+    let original = fs::read_to_string(cluster.path("kubeconfig")).unwrap();
+    let lines: Vec<_> = original.lines().map(|line| if line.contains(" server: ") { &server } else { line }).collect();
+    assert!(lines.contains(&server.as_str()));
+    fs::write(cluster.path("slow"), lines.join("\n")).unwrap();
+    cluster.path("slow").display().to_string()
+}
+
+#[test]
+fn undo_and_status_wait_for_a_slow_handshake() {
+    let (cluster, runtime, path) = (Cluster::of_one(), Runtime::new().unwrap(), format!("{CONFIG_MAPS}/lost"));
+    eventually("the object is created", || cluster.creates(0, "lost"));
+    let created = cluster.get(0, &path).unwrap();
+    cluster.ask(0, "DELETE", &path, "");
+    assert_eq!(cluster.get(0, &path).unwrap()["reason"], "NotFound");
+
+    let (kubeconfig, revision) = (slow_kubeconfig(&cluster, &runtime), &created["metadata"]["resourceVersion"]);
+    ok(&["undo", "configmap/lost", "--to", revision.as_str().unwrap(), "--yes", "--kubeconfig", &kubeconfig]);
+    assert_eq!(cluster.get(0, &path).unwrap()["metadata"]["name"], "lost");
+    let status = run(&["status", "--kubeconfig", &kubeconfig, "-o", "json"]);
+    assert!(String::from_utf8_lossy(&status.stdout).contains(r#""storeLeader": "m1""#), "{status:?}");
+}
