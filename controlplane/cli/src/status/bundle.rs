@@ -28,7 +28,8 @@ use crate::{
 /// Of a longer log, the end is taken.
 const LOG_BYTES_MAX: u64 = 8 << 20;
 const JOURNAL_LINES_MAX: &str = "20000";
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// Includes the time to give up on three frozen servers of the kubeconfig.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(25);
 const OF_MASTER: [(&str, &str); 5] = [
     ("statusz.txt", "/statusz"),
     ("flags.txt", "/flagz"),

@@ -10,8 +10,9 @@ use tokio::{
 };
 
 use crate::{
-    common::{eventually, ok, run},
+    common::{eventually, ok},
     masters::{CONFIG_MAPS, Cluster},
+    status::status,
 };
 
 /// Longer than the masters' own clients wait before they try another master.
@@ -49,6 +50,6 @@ fn undo_and_status_wait_for_a_slow_handshake() {
     let (kubeconfig, revision) = (slow_kubeconfig(&cluster, &runtime), &created["metadata"]["resourceVersion"]);
     ok(&["undo", "configmap/lost", "--to", revision.as_str().unwrap(), "--yes", "--kubeconfig", &kubeconfig]);
     assert_eq!(cluster.get(0, &path).unwrap()["metadata"]["name"], "lost");
-    let status = run(&["status", "--kubeconfig", &kubeconfig, "-o", "json"]);
-    assert!(String::from_utf8_lossy(&status.stdout).contains(r#""storeLeader": "m1""#), "{status:?}");
+    let (_, status) = status(&kubeconfig);
+    assert_eq!(status["storeLeader"], "m1", "{status}");
 }

@@ -13,7 +13,7 @@ use crate::{
 const NAMES: [&str; 3] = ["m1", "m2", "m3"];
 
 /// The exit code, and the status or the error.
-fn status(kubeconfig: &str) -> (i32, Value) {
+pub fn status(kubeconfig: &str) -> (i32, Value) {
     let output = run(&["status", "--kubeconfig", kubeconfig, "-o", "json"]);
     let error = || String::from_utf8_lossy(&output.stderr).into();
     (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_else(|_| error()))
