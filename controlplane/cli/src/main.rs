@@ -4,6 +4,10 @@
 //! is exit code 1.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // the outermost leaf
 
+// The standard library's macros panic at a closed pipe, as with `| head`, and would interrupt the command's work.
+#[macro_use(eprint, eprintln, print, println)]
+extern crate anstream;
+
 mod arguments;
 mod cluster;
 mod commands;
@@ -15,8 +19,10 @@ mod history;
 mod host;
 mod import;
 mod kubeconfig;
+mod log;
 mod machines;
 mod manual;
+mod output;
 mod preflight;
 mod reset;
 mod runtime;
@@ -65,18 +71,19 @@ fn dispatch() -> u8 {
             return 1;
         }
         Some(envtest::APISERVER) => {
-            begin_log();
+            log::to_stderr().init();
             return exit_code(serve(envtest::run_apiserver()), &config::Flags::default());
         }
         _ => {}
     }
-    let (command, flags) = match tracing::subscriber::with_default(log(), || parse(&arguments.collect::<Vec<_>>())) {
-        Ok(parsed) => parsed,
-        Err(mistakes) => {
-            mistakes.iter().for_each(|mistake| eprintln!("keelstone: {mistake}"));
-            return 2;
-        }
-    };
+    let (command, flags) =
+        match tracing::subscriber::with_default(log::to_stderr(), || parse(&arguments.collect::<Vec<_>>())) {
+            Ok(parsed) => parsed,
+            Err(mistakes) => {
+                mistakes.iter().for_each(|mistake| eprintln!("keelstone: {mistake}"));
+                return 2;
+            }
+        };
     if let Command::Store(store) = &command
         && !store.names_a_tool()
     {
@@ -86,7 +93,7 @@ fn dispatch() -> u8 {
         // Before any thread is started: the shim makes namespaces.
         return u8::try_from(keelstone_agent::runtime::process::shim_main(dir)).unwrap_or(1);
     }
-    begin_log();
+    log::to_stderr().init();
     let ended = match command {
         Command::Up(arguments) => keelstone_local::up(arguments).map_err(Failure::from),
         Command::Down(arguments) => keelstone_local::down(&arguments).map_err(Failure::from),
@@ -142,16 +149,6 @@ fn dispatch() -> u8 {
         Command::ContainerShim { .. } => Ok(()),
     };
     exit_code(ended, &flags)
-}
-
-fn begin_log() {
-    log().init();
-}
-
-fn log() -> impl tracing::Subscriber + Send + Sync {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("KEELSTONE_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=off"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).finish()
 }
 
 /// For a command that chooses its exit code unless it fails.

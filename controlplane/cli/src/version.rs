@@ -1,16 +1,16 @@
 //! The version of this program, with the commit that `build.rs` found.
 
-use std::{io::Write, sync::LazyLock};
+use std::sync::LazyLock;
 
 use keelstone_apiserver::{BuildInfo, constants::GIT_VERSION};
 
-use crate::failure::Failure;
+use crate::{failure::Failure, output};
 
 /// What follows the program's name in `keelstone version` and `--version`.
 pub static TEXT: LazyLock<String> = LazyLock::new(|| describe(&build()));
 
 pub fn print() -> Result<(), Failure> {
-    Ok(writeln!(std::io::stdout(), "keelstone {}", *TEXT)?)
+    Ok(output::print(format!("keelstone {}\n", *TEXT))?)
 }
 
 pub fn build() -> BuildInfo {

@@ -56,7 +56,7 @@ pub async fn run(env: &Env, arguments: &ExperimentArguments, stop: impl Future<O
     record.progress(&format!("checking {} operations", record.count()));
     let results = Results::of(record, failure);
     results.write(env, arguments, masters.len()).map_err(unwritable)?;
-    println!("\n{}", results.summary(arguments));
+    anstream::println!("\n{}", results.summary(arguments));
     Ok(results.exit_code())
 }
 

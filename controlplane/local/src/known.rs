@@ -121,5 +121,8 @@ pub fn list() -> Result<(), Error> {
             dir.display().to_string(),
         ]);
     }
-    Ok(io::Write::write_all(&mut io::stdout(), table.as_bytes())?)
+    match io::Write::write_all(&mut io::stdout(), table.as_bytes()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => Ok(written?),
+    }
 }

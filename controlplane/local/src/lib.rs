@@ -1,6 +1,10 @@
 //! A whole cluster on one machine: `up` and the commands for its clusters, with their flags.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // it starts real processes
 
+// The standard library's macros panic at a closed pipe, as with `| head`, and would interrupt the command's work.
+#[macro_use(eprintln, println)]
+extern crate anstream;
+
 mod changes;
 mod cluster;
 mod commands;

@@ -11,12 +11,13 @@ use keelstone_store_server::{
     DataOwner, PeerTls, StoreServer,
     flags::{self, Command, FlagsError, LogSettings, MoreSettings, Settings, TlsFiles},
 };
-use tracing_subscriber::{EnvFilter, fmt::writer::BoxMakeWriter};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use super::{notify, self_signed, unix_sockets, wal_dir, zap::ZapLines};
 use crate::{
     commands::{asked_to_stop, read, stop_within, store::open_state, store_ended},
     failure::Failure,
+    log,
 };
 
 /// etcd's exit code for a command line that cannot be read, and for everything else that fails.
@@ -31,7 +32,8 @@ pub fn run(arguments: &[String]) -> u8 {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     // The file configures the log, so its warnings need another.
-    let read_file = |path: &Path| tracing::subscriber::with_default(crate::log(), || crate::commands::read_text(path));
+    let read_file =
+        |path: &Path| tracing::subscriber::with_default(log::to_stderr(), || crate::commands::read_text(path));
     let (settings, more) = match flags::parse_all(arguments, &variables.collect(), read_file) {
         Ok((Command::Help, _)) => {
             print!("{}", flags::help());
@@ -151,14 +153,12 @@ fn peer_tls(files: &TlsFiles, is_unverified: bool) -> Result<Option<PeerTls>, Fa
     Ok(Some(PeerTls { server, client }))
 }
 
-fn log_to(log: &LogSettings) -> io::Result<()> {
-    let filter = EnvFilter::try_from_env("KEELSTONE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new(format!("{},openraft=off", log.level)));
-    let writers = log.outputs.iter().map(|output| writer(output)).collect::<io::Result<Vec<_>>>()?;
+fn log_to(settings: &LogSettings) -> io::Result<()> {
+    let writers = settings.outputs.iter().map(|output| writer(output)).collect::<io::Result<Vec<_>>>()?;
     let writers = Arc::new(Mutex::new(Outputs(writers)));
     let writer = BoxMakeWriter::new(move || SharedOutputs(Arc::clone(&writers)));
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(writer);
-    match log.json {
+    let builder = log::builder(settings.level).with_writer(writer);
+    match settings.json {
         true => builder.event_format(ZapLines).init(),
         false => builder.init(),
     }
@@ -181,7 +181,8 @@ struct SharedOutputs(Arc<Mutex<Outputs>>);
 impl Write for SharedOutputs {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut outputs = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        outputs.0.iter_mut().try_for_each(|output| output.write_all(line))?;
+        // An output on a full disk must not silence the others.
+        outputs.0.iter_mut().for_each(|output| drop(output.write_all(line)));
         Ok(line.len())
     }
 

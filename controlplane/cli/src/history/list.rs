@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use keelstone_history::{Action, Change};
 use keelstone_undo::{ChangeQuery, show};
 
-use super::{Common, Session, kind_and_name, print, view};
+use super::{Common, Session, kind_and_name, view};
 use crate::failure::Failure;
 
 /// Without a named object, the whole history would be a very long list.
@@ -145,4 +145,9 @@ impl Listing<'_> {
         }
         line(row.each_ref().map(String::as_str))
     }
+}
+
+/// Prints text that may come from the cluster. Fails at a closed pipe, so that the list stops.
+fn print(text: &str) -> std::io::Result<()> {
+    std::io::Write::write_all(&mut std::io::stdout(), show::plain(text).as_bytes())
 }

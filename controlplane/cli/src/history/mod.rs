@@ -10,7 +10,7 @@ use clap::Args;
 use jiff::{Timestamp, tz::TimeZone};
 use keelstone_client::Transport;
 use keelstone_env::Env;
-use keelstone_undo::{Cluster, parse_time, show};
+use keelstone_undo::{Cluster, parse_time};
 
 use crate::{failure::Failure, kubeconfig::KubeconfigArguments, status::servers::Servers};
 
@@ -83,9 +83,4 @@ fn local_zone() -> TimeZone {
         known.or_else(|| TimeZone::posix(name).ok()).or_else(|| of_file(name))
     };
     std::env::var("TZ").map_or_else(|_| of_file("/etc/localtime"), of_variable).unwrap_or(TimeZone::UTC)
-}
-
-/// Prints text that may come from the cluster.
-fn print(text: &str) -> std::io::Result<()> {
-    std::io::Write::write_all(&mut std::io::stdout(), show::plain(text).as_bytes())
 }

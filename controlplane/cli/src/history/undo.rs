@@ -6,10 +6,11 @@ use clap::Args;
 use keelstone_undo::{Options, Plan, Progress, Target, show};
 use tokio::time::{Instant, sleep};
 
-use super::{Common, Session, kind_and_name, print};
+use super::{Common, Session, kind_and_name};
 use crate::{
     commands::duration,
     failure::{Failure, confirm},
+    output,
 };
 
 /// The exit code if all writes have succeeded, but something could not be restored.
@@ -109,6 +110,11 @@ async fn plan(arguments: &UndoArguments, session: &Session, target: &Target) -> 
         time = plan.to.revision.to_string();
         sleep(WAIT_PAUSE).await;
     }
+}
+
+/// Prints text that may come from the cluster.
+fn print(text: &str) -> std::io::Result<()> {
+    output::print(show::plain(text))
 }
 
 fn tell(progress: Progress) {

@@ -5,20 +5,20 @@ mod overview;
 #[cfg(test)]
 mod reference;
 
-use std::{fs, io::Write, path::Path};
+use std::{fs, path::Path};
 
 use clap::{Command, CommandFactory};
 use clap_complete::Shell;
 use keelstone_env::private;
 
 pub use self::overview::program;
-use crate::{arguments::Arguments, commands::store, failure::Failure};
+use crate::{arguments::Arguments, commands::store, failure::Failure, output};
 
 pub fn completion(shell: Shell) -> Result<(), Failure> {
     // The generator would panic at a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command_line(), "keelstone", &mut script);
-    Ok(std::io::stdout().write_all(&script)?)
+    Ok(output::print(script)?)
 }
 
 pub fn write_pages(dir: &Path) -> Result<(), Failure> {

@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::servers::Servers;
-use crate::{failure::Failure, kubeconfig::KubeconfigArguments};
+use crate::{failure::Failure, kubeconfig::KubeconfigArguments, output};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const FIRST_SERVER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ pub async fn run(arguments: StatusArguments) -> Result<u8, Failure> {
     }
     let status = ask_once(&servers).await.map_err(Failure::Failed)?;
     let text = if is_json { serde_json::to_string_pretty(&status)? + "\n" } else { status.to_string() };
-    std::io::stdout().write_all(text.as_bytes())?;
+    output::print(text)?;
     Ok(status.health.exit_code())
 }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::servers::Servers;
-use crate::{commands::asked_to_stop, failure::Failure, kubeconfig::KubeconfigArguments};
+use crate::{commands::asked_to_stop, failure::Failure, kubeconfig::KubeconfigArguments, output};
 
 #[derive(Args)]
 pub struct DashboardArguments {
@@ -34,7 +34,7 @@ pub async fn run(arguments: DashboardArguments) -> Result<(), Failure> {
     let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(context)).await;
     let dashboard =
         dashboard.map_err(|error| Failure::Usage(format!("port {port}: {error}; choose another with --port")))?;
-    writeln!(std::io::stdout(), "{}", dashboard.url())?;
+    output::print(format!("{}\n", dashboard.url()))?;
     eprintln!("Anyone on this machine with this URL can read the cluster with your permissions. Press Ctrl-C to stop.");
     let _page = if arguments.url {
         None

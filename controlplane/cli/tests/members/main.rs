@@ -20,6 +20,7 @@ mod kms;
 mod load;
 mod local;
 mod masters;
+mod output;
 mod released;
 mod restarts;
 mod restore;
