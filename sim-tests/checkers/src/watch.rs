@@ -1,5 +1,6 @@
 //! (5) A watch is ordered, unique, reliable, atomic and resumable: from its start to the last revision it
-//! told, it has each change of the log once, in order, no revision split between two answers.
+//! told, it has each change of the log once, in order, no revision split between two answers. A client can resume after
+//! any progress notification: none is ahead of the events, or behind an earlier event or notification.
 
 use crate::{Event, Violation};
 
@@ -31,7 +32,14 @@ pub fn check(observed: &Observed, log: &[Event]) -> Result<(), Violation> {
         }
         last = answer.last().map_or(last, |e| e.revision);
     }
+    let mut reached = 0;
     for (before, told) in &observed.progress {
+        let previous = observed.answers.iter().take(*before).rev().find_map(|answer| answer.last());
+        reached = reached.max(previous.map_or(0, |event| event.revision));
+        if *told < reached {
+            return fail(format!("had reached revision {reached}, then got a progress notification for {told}"));
+        }
+        reached = *told;
         let next = observed.answers.get(*before).and_then(|answer| answer.first());
         if let Some(late) = next.filter(|event| event.revision <= *told) {
             return fail(format!("was told to be complete up to {told}, then came {late:?}"));
@@ -114,8 +122,19 @@ mod tests {
         let mut late = observed(&[&[(2, "a")], &[(3, "a"), (3, "b")], &[(4, "a")]], 4);
         late.progress = vec![(0, 1), (2, 3), (3, 4)];
         assert_eq!(check(&late, &log()), Ok(()));
-        late.progress.push((1, 3));
+        late.progress = vec![(0, 1), (1, 3)];
         assert!(check(&late, &log()).is_err());
+    }
+
+    #[test]
+    fn rejects_progress_behind_an_event_or_a_notification() {
+        let mut stale = observed(&[&[(2, "a")], &[(3, "a"), (3, "b")], &[(4, "a")]], 4);
+        stale.progress = vec![(2, 3), (2, 3), (3, 6)];
+        assert_eq!(check(&stale, &log()), Ok(()));
+        for progress in [vec![(2, 2)], vec![(3, 6), (3, 5)]] {
+            stale.progress = progress;
+            assert!(check(&stale, &log()).is_err(), "{:?}", stale.progress);
+        }
     }
 
     #[test]

@@ -102,7 +102,8 @@ impl Watched {
 
     /// One watch until it ends; the revision to go on from if its place was compacted.
     async fn watch(&self, index: usize, mvcc: &Mvcc, hash: &EventHash) -> Option<i64> {
-        let mut watcher = mvcc.watch(everything_from(self.wanted(index)));
+        let start = self.wanted(index);
+        let mut watcher = mvcc.watch(everything_from(start));
         let mut ask_at = Instant::now() + PROGRESS_INTERVAL;
         loop {
             let next = timeout_at(ask_at, watcher.next()).await;
@@ -112,6 +113,10 @@ impl Watched {
             }
             let Ok(ended) = next else { continue };
             let batch = ended.ok().flatten()?;
+            // As the server does: a member that lags reports no progress before it has reached the watch's start.
+            if matches!(batch, WatchBatch::Progress { revision } if revision + 1 < start) {
+                continue;
+            }
             if let Some(compacted) = self.note(index, batch, hash) {
                 return Some(compacted);
             }

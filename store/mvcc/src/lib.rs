@@ -54,4 +54,4 @@ pub use read::EncodedRange;
 pub use reads::{Reads, txn_writes};
 pub use snapshot::{Installer, Pinned};
 pub use stream::RangeChunks;
-pub use watch::{Activity, WatchBatch, WatchSpec, Watcher};
+pub use watch::{Activity, Hold, WatchBatch, WatchSpec, Watcher, WatcherId};

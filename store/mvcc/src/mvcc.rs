@@ -16,7 +16,7 @@ use crate::{
     shared::Shared,
     snapshot::{Installer, Pinned},
     txn,
-    watch::{Activity, WatchSpec, Watcher},
+    watch::{Activity, Hold, WatchSpec, Watcher, WatcherId},
 };
 
 /// The state machine. Readers never wait for a writer.
@@ -331,5 +331,12 @@ impl Mvcc {
     /// [`WatchBatch::Compacted`](crate::WatchBatch::Compacted) at the first `next`.
     pub fn watch(&self, spec: WatchSpec) -> Watcher {
         Watcher::new(Arc::clone(&self.shared), &spec)
+    }
+
+    /// Stops `watchers` at the current revision. A watcher can be in one [`Hold`] at a time.
+    ///
+    /// Returns `None` while one of them is catching up from the store, because the others would wait too long.
+    pub fn hold(&self, watchers: impl IntoIterator<Item = WatcherId>) -> Option<Hold> {
+        Hold::new(&self.shared, watchers)
     }
 }

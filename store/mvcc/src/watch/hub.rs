@@ -56,7 +56,16 @@ struct Slot {
     from: i64,
     /// The first revision that it may have to read; `None` if no revision up to the hub's needs reading.
     pending: Option<i64>,
+    /// The last revision that it may read while a [`Hold`](super::Hold) stops it.
+    held_at: Option<i64>,
     notify: Arc<Notify>,
+}
+
+impl Slot {
+    /// The first revision that it may read now.
+    fn readable(&self) -> Option<i64> {
+        self.pending.filter(|from| self.held_at.is_none_or(|last| *from <= last))
+    }
 }
 
 /// The next step of a watcher.
@@ -96,8 +105,7 @@ impl Hub {
     /// Counts changes and lagging watchers. Visits every watcher, so it is not for frequent calls.
     pub fn activity(&self) -> Activity {
         let inner = self.lock();
-        let is_slow = |slot: &&Slot| slot.pending.is_some_and(|from| !inner.window.holds(from));
-        let slow_watchers = inner.slots.values().filter(is_slow).count();
+        let slow_watchers = inner.slots.values().filter(|slot| inner.is_slow(slot)).count();
         Activity { puts: inner.puts, deletes: inner.deletes, slow_watchers }
     }
 
@@ -116,7 +124,7 @@ impl Hub {
             _ => inner.of_ranges.push(id),
         }
         let notify = Arc::new(Notify::new());
-        inner.slots.insert(id, Slot { filter, from, pending, notify: Arc::clone(&notify) });
+        inner.slots.insert(id, Slot { filter, from, pending, held_at: None, notify: Arc::clone(&notify) });
         (id, notify)
     }
 
@@ -171,19 +179,46 @@ impl Hub {
         }
     }
 
-    /// Whether there are revisions that a watcher has not scanned.
+    /// Stops these watchers at the newest revision and returns it, unless one of them is slow.
+    pub fn hold(&self, ids: &[u64]) -> Option<i64> {
+        let mut inner = self.lock();
+        let has_slow = ids.iter().filter_map(|id| inner.slots.get(id)).any(|slot| inner.is_slow(slot));
+        if has_slow && !bug::planted(Bug::ProgressBeforeEvents) {
+            return None;
+        }
+        let revision = inner.revision;
+        for id in ids {
+            inner.slots.entry(*id).and_modify(|slot| slot.held_at = Some(revision));
+        }
+        Some(revision)
+    }
+
+    pub fn release(&self, ids: &[u64]) {
+        let mut inner = self.lock();
+        for id in ids {
+            let Some(slot) = inner.slots.get_mut(id) else { continue };
+            slot.held_at = None;
+            if slot.pending.is_some() {
+                slot.notify.notify_one();
+            }
+        }
+    }
+
+    /// Whether there are revisions that a watcher has not scanned and may read.
     pub fn is_pending(&self, id: u64) -> bool {
-        self.lock().slots.get(&id).is_some_and(|slot| slot.pending.is_some())
+        self.lock().slots.get(&id).and_then(Slot::readable).is_some()
     }
 
     pub fn work(&self, id: u64, events_max: usize) -> Work {
         let inner = self.lock();
-        let upto = inner.revision;
-        let Some(from) = inner.slots.get(&id).and_then(|slot| slot.pending) else {
+        let slot = inner.slots.get(&id);
+        let upto = slot.and_then(|slot| slot.held_at).unwrap_or(inner.revision);
+        let Some(from) = slot.and_then(Slot::readable) else {
             return Work::Idle { revision: upto };
         };
         match inner.window.from(from, events_max) {
-            Some(revisions) => {
+            Some(mut revisions) => {
+                revisions.truncate(revisions.partition_point(|events| events.revision <= upto));
                 let upto = revisions.last().map_or(upto, |last| last.revision);
                 Work::Window { revisions, upto }
             }
@@ -208,6 +243,11 @@ impl Hub {
 }
 
 impl Inner {
+    /// Whether the watcher is so far behind that it reads from the store.
+    fn is_slow(&self, slot: &Slot) -> bool {
+        slot.pending.is_some_and(|from| !self.window.holds(from))
+    }
+
     fn mark(&mut self, events: &RevisionEvents) {
         let Self { slots, by_key, of_ranges, puts, deletes, .. } = self;
         for change in &events.changes {

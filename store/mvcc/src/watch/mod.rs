@@ -3,12 +3,14 @@
 
 mod catch_up;
 mod event;
+mod hold;
 mod hub;
 mod spec;
 mod watcher;
 mod window;
 
 pub use event::{Change, Prev, RevisionEvents};
+pub use hold::{Hold, WatcherId};
 pub use hub::{Activity, Hub};
 pub use spec::{WatchBatch, WatchSpec};
 pub use watcher::Watcher;

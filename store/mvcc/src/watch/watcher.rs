@@ -7,7 +7,7 @@ use keelstone_env::{
 use tokio::sync::Notify;
 
 use super::{
-    WatchBatch, WatchSpec,
+    WatchBatch, WatchSpec, WatcherId,
     catch_up::{self, CaughtUp},
     event::{Filter, RevisionEvents, event_bytes},
     hub::Work,
@@ -35,6 +35,11 @@ impl Watcher {
         let filter = Arc::new(Filter::new(spec));
         let (id, notify) = shared.hub.add(Arc::clone(&filter), start);
         Self { shared, filter, id, notify, refused, progress_requested: false, ended: false }
+    }
+
+    /// The id for [`Mvcc::hold`](crate::Mvcc::hold).
+    pub fn id(&self) -> WatcherId {
+        WatcherId(self.id)
     }
 
     /// The next batch; waits until there is one. Cancel safe: a batch that was not returned comes again. `Ok(None)`

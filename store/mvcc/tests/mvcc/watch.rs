@@ -130,6 +130,42 @@ fn a_slow_watcher_passed_by_compaction_is_told() {
 }
 
 #[test]
+fn held_watchers_reach_one_revision_and_continue_afterwards() {
+    // With a window of 2, the later writes make the watchers read from the store.
+    for window in [2, 100] {
+        let store = store(window, 100, None);
+        let mut watchers = ["a", "b", "idle"].map(|key| store.mvcc.watch(spec(key, "", 0)));
+        let write = || ["a", "b"].into_iter().for_each(|key| _ = store.put(key, "1"));
+        let revisions = |watcher: &mut Watcher| -> Vec<i64> {
+            drain(watcher).into_iter().map(|event| event.kv.unwrap().mod_revision).collect()
+        };
+        write();
+        let hold = store.mvcc.hold(watchers.iter().map(Watcher::id)).unwrap();
+        write();
+        assert_eq!(hold.revision(), 3);
+        assert_eq!(watchers.each_mut().map(revisions), [vec![2], vec![3], vec![]]);
+        for watcher in &mut watchers {
+            watcher.request_progress();
+            assert_eq!(poll(watcher), Some(WatchBatch::Progress { revision: 3 }));
+        }
+        drop(hold);
+        assert_eq!(watchers.each_mut().map(revisions), [vec![4], vec![5], vec![]]);
+    }
+}
+
+#[test]
+fn no_watcher_is_held_for_one_that_is_catching_up() {
+    let store = store(1, 100, None);
+    let (mut slow, mut other) = (store.mvcc.watch(spec("a", "", 0)), store.mvcc.watch(spec("b", "", 0)));
+    store.put("a", "1");
+    store.put("a", "2");
+    assert!(store.mvcc.hold([other.id(), slow.id()]).is_none());
+    store.put("b", "1");
+    assert_eq!((drain(&mut other).len(), drain(&mut slow).len()), (1, 2));
+    assert_eq!(store.mvcc.hold([other.id(), slow.id()]).unwrap().revision(), 4);
+}
+
+#[test]
 fn progress_is_never_ahead_of_events() {
     let store = store(100, 2, None);
     let mut watcher = store.mvcc.watch(spec("a", "", 0));

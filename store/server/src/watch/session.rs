@@ -10,7 +10,7 @@ use keelstone_etcd_api::{
     ApiError,
     pb::{self, watch_create_request::FilterType, watch_request::RequestUnion},
 };
-use keelstone_mvcc::WatchSpec;
+use keelstone_mvcc::{Hold, WatchSpec};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
@@ -54,7 +54,6 @@ where
         watches: BTreeMap::new(),
         next_id: 0,
         round: None,
-        round_again: false,
     };
     tasks.spawn(session.run(requests, received, require_leader, end));
     async_stream::stream! {
@@ -80,15 +79,16 @@ struct Session {
     next_id: i64,
     /// The progress request being answered.
     round: Option<ProgressRound>,
-    /// Another progress request came meanwhile.
-    round_again: bool,
 }
 
 /// A progress request waits for every watch of the stream.
 struct ProgressRound {
     waiting: BTreeSet<i64>,
-    /// The lowest so far; `None` is lower than all, and is not answered.
-    revision: Option<i64>,
+    /// Stops the watches at the revision of the response. A round without it only waits until a slow watch has caught
+    /// up, and is followed by another round.
+    hold: Option<Hold>,
+    /// As in etcd, there is no response while a watch's start is in the future.
+    all_started: bool,
 }
 
 impl Session {
@@ -125,13 +125,15 @@ impl Session {
         let mut more_requests = true;
         let mut auth_changes = self.member.mvcc.auth_changes();
         loop {
+            // The response applies to every watch that the client knows, so none may be created during a hold.
+            let is_holding = self.round.as_ref().is_some_and(|round| round.hold.is_some());
             tokio::select! {
                 biased;
                 Some(report) = received.recv() => self.take(report).await,
                 Ok(()) = auth_changes.changed() => {
                     self.watches.values().for_each(|control| control.auth_changed.notify_one());
                 }
-                request = requests.next(), if more_requests => match request.map(|request| request.request_union) {
+                request = requests.next(), if more_requests && !is_holding => match request.map(|request| request.request_union) {
                     // A client may close its side and go on reading.
                     None => more_requests = false,
                     Some(None) => {}
@@ -189,7 +191,7 @@ impl Session {
             no_put: filters(FilterType::Noput),
             no_delete: filters(FilterType::Nodelete),
         });
-        let control = Control::default();
+        let control = Control::new(watcher.id());
         self.watches.insert(id, control.clone());
         let task = WatchTask {
             member: Arc::clone(&self.member),
@@ -230,41 +232,36 @@ impl Session {
                 self.watches.remove(&id);
                 self.leave_round(id).await;
             }
-            Report::Progress { id, revision } => {
+            Report::Progress { id, has_started } => {
                 if let Some(round) = &mut self.round {
-                    round.revision = round.revision.min(revision);
+                    round.all_started &= has_started;
                 }
                 self.leave_round(id).await;
             }
         }
     }
 
-    /// One answer for the whole stream, once every watch has said how far it is.
+    /// Starts a round for one response to the whole stream. Requests that arrive while a slow watch is catching up share
+    /// one response.
     fn ask_progress(&mut self) {
-        if self.round.is_some() {
-            self.round_again = true;
+        if self.round.is_some() || self.watches.is_empty() {
             return;
         }
-        if self.watches.is_empty() {
-            return;
-        }
-        self.round = Some(ProgressRound { waiting: self.watches.keys().copied().collect(), revision: Some(i64::MAX) });
+        let hold = self.member.mvcc.hold(self.watches.values().map(|control| control.watcher));
+        self.round = Some(ProgressRound { waiting: self.watches.keys().copied().collect(), hold, all_started: true });
         self.watches.values().for_each(|control| control.progress.notify_one());
     }
 
     async fn leave_round(&mut self, id: i64) {
         let Some(round) = &mut self.round else { return };
         round.waiting.remove(&id);
-        if !round.waiting.is_empty() {
-            return;
-        }
-        let revision = round.revision;
-        self.round = None;
-        if let Some(revision) = revision.filter(|revision| *revision != i64::MAX) {
-            self.send(self.response(revision, NO_WATCH_ID)).await;
-        }
-        if std::mem::take(&mut self.round_again) {
-            self.ask_progress();
+        let Some(round) = self.round.take_if(|round| round.waiting.is_empty()) else { return };
+        match round.hold {
+            None => self.ask_progress(),
+            Some(hold) if round.all_started && !self.watches.is_empty() => {
+                self.send(self.response(hold.revision(), NO_WATCH_ID)).await;
+            }
+            Some(_) => {}
         }
     }
 

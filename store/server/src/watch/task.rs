@@ -8,7 +8,7 @@ use keelstone_env::{
     fault::{self, Point},
 };
 use keelstone_etcd_api::{ApiError, mvccpb, pb};
-use keelstone_mvcc::{MvccError, WatchBatch, Watcher};
+use keelstone_mvcc::{MvccError, WatchBatch, Watcher, WatcherId};
 use tokio::{
     sync::{Notify, mpsc},
     time::{Instant, Interval, MissedTickBehavior, interval_at},
@@ -26,20 +26,28 @@ use crate::{constants::WATCH_FRAGMENT_BYTES, member::Member};
 /// A message from a watch to its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Report {
-    /// Everything up to `revision` is in the stream's queue; `None` while this member has not reached the watch's start.
-    Progress { id: i64, revision: Option<i64> },
+    /// Every event that the watch may read is in the stream's queue. `has_started` is false while this member has not
+    /// reached the watch's start.
+    Progress { id: i64, has_started: bool },
     /// The watch is over; its last response is in the queue.
     Ended { id: i64 },
 }
 
 /// How a session steers a watch.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Control {
+    pub watcher: WatcherId,
     /// Asks for one [`Report::Progress`].
     pub progress: Arc<Notify>,
     pub cancel: CancellationToken,
     /// Says that users or roles have changed.
     pub auth_changed: Arc<Notify>,
+}
+
+impl Control {
+    pub fn new(watcher: WatcherId) -> Self {
+        Self { watcher, progress: Arc::default(), cancel: CancellationToken::new(), auth_changed: Arc::default() }
+    }
 }
 
 /// One watch of a stream.
@@ -121,7 +129,7 @@ impl WatchTask {
                         return;
                     }
                     if std::mem::take(&mut session_asked) {
-                        let report = Report::Progress { id: self.id, revision: has_started.then_some(revision) };
+                        let report = Report::Progress { id: self.id, has_started };
                         if self.reports.send(report).await.is_err() {
                             return;
                         }

@@ -104,6 +104,54 @@ async fn ids_cancels_and_progress_on_one_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_progress_request_during_writes_gets_the_revision_of_the_last_event() {
+    let cluster = Cluster::start(1).await;
+    let kv = cluster.members[0].as_ref().unwrap().kv();
+    let mut stream = Stream::open(&cluster).await;
+    // Each revision has one event, of one of the two watches.
+    let first = stream.create(on("a")).await.header.unwrap().revision;
+    assert!(stream.create(on("b")).await.created);
+    let puts = futures::stream::iter(["a", "b"].into_iter().cycle()).map(|key| kv.put(put(key, "1")));
+    let writes = puts.buffer_unordered(8).for_each(async |put| drop(put.unwrap()));
+    let requests = async {
+        let (mut events, mut last) = (0, first);
+        while events < 1_000 {
+            stream.send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})).await;
+            let progress = loop {
+                let response = stream.next().await;
+                let Some(event) = response.events.last() else { break response.header.unwrap().revision };
+                last = last.max(event.kv.as_ref().unwrap().mod_revision);
+                events += response.events.len() as i64;
+            };
+            assert_eq!((progress, progress), (last, first + events));
+        }
+    };
+    tokio::select! {
+        () = writes => unreachable!("the writes do not end"),
+        () = requests => {}
+    }
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watch_that_is_catching_up_delays_the_response_to_a_progress_request() {
+    let small_window = |config: &mut keelstone_store_server::StoreConfig| {
+        (config.watch_window_events_max, config.watch_batch_events_max) = (1, 1);
+    };
+    let cluster = Cluster::start_with(1, small_window).await;
+    let last = write_much(&*cluster.members[0].as_ref().unwrap().kv(), 200).await;
+    let mut stream = Stream::open(&cluster).await;
+    assert!(stream.create(pb::WatchCreateRequest { start_revision: 2, ..on("k") }).await.created);
+    stream.send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})).await;
+    for revision in 2..=last {
+        assert_eq!(stream.next().await.events[0].kv.as_ref().unwrap().mod_revision, revision);
+    }
+    let progress = stream.next().await;
+    assert_eq!((progress.watch_id, progress.header.unwrap().revision), (-1, last));
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_watch_says_by_itself_how_far_it_is() {
     let quick = |config: &mut keelstone_store_server::StoreConfig| {
         config.watch_progress_interval = Duration::from_millis(100);

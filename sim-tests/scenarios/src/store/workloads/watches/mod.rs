@@ -2,7 +2,10 @@
 //!
 //! - roaming: leaves, and resumes at other members;
 //! - staying: at one member, as long as that serves it, so that it sees snapshots installed under it;
-//! - historian: begins somewhere in the past, again and again, and asks at once how far it is complete.
+//! - historian: begins somewhere in the past, again and again, and asks at once how far it is complete;
+//! - [`multiplexer`]: has several watches on one stream.
+
+mod multiplexer;
 
 use std::{
     collections::BTreeMap,
@@ -90,6 +93,11 @@ impl Watched {
         (seen.compacted.max(1), seen.observed.iter().map(|o| o.complete_to).max().unwrap_or(0))
     }
 
+    fn past_revision(&self, random: &SeededRandom) -> i64 {
+        let (first, last) = self.history();
+        first + random.below((last - first).max(1) as u64) as i64
+    }
+
     fn compacted(&self, revision: i64) {
         let mut seen = self.0.lock().expect("no panic while locked");
         seen.compacted = seen.compacted.max(revision);
@@ -141,6 +149,7 @@ impl Workload for Watches {
         for id in 0..HISTORIANS {
             tokio::spawn(watcher(format!("historian {id}"), clients.kv(u64::from(id) + 1)).read_history());
         }
+        tokio::spawn(multiplexer::run(clients.clone(), self.watched.clone()));
         Vec::new()
     }
 
@@ -187,8 +196,7 @@ impl Watcher {
     async fn read_history(self) {
         loop {
             sleep(Duration::from_millis(self.random.below(HISTORY_PAUSE_MS_MAX))).await;
-            let (first, last) = self.watched.history();
-            let start = first + self.random.below((last - first).max(1) as u64) as i64;
+            let start = self.watched.past_revision(&self.random);
             let index = self.watched.begin(format!("{} from {start}", self.name), start);
             let lasting = Duration::from_millis(self.random.below(HISTORY_MS_MAX));
             self.watch(index, Some(lasting), HISTORIAN_PROGRESS_INTERVAL).await;
