@@ -188,6 +188,7 @@ impl Write for SharedOutputs {
 
     fn flush(&mut self) -> io::Result<()> {
         let mut outputs = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        outputs.0.iter_mut().try_for_each(Write::flush)
+        outputs.0.iter_mut().for_each(|output| drop(output.flush()));
+        Ok(())
     }
 }

@@ -11,13 +11,14 @@ use std::{
 
 use clap::Args;
 use flate2::{Compression, write::GzEncoder};
+use keelstone_client::constants::CONNECT_MS_MAX;
 use keelstone_env::Env;
 use keelstone_local as up;
 use keelstone_monitor::{NODES_PATH, Server, TABLE, ask};
 use regex::Regex;
 use tokio::time::Instant;
 
-use super::servers::Servers;
+use super::servers::{COMMAND_TIMEOUT_FACTOR, Servers};
 use crate::{
     failure::Failure,
     host::{self, AGENT_UNIT, CONFIG_DIR, INGRESS_UNIT, KUBEADM_UNIT, SERVER_UNIT},
@@ -28,8 +29,8 @@ use crate::{
 /// Of a longer log, the end is taken.
 const LOG_BYTES_MAX: u64 = 8 << 20;
 const JOURNAL_LINES_MAX: &str = "20000";
-/// Includes the time to give up on three frozen servers of the kubeconfig.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(25);
+/// The time to give up on three frozen servers of the kubeconfig, and as long as one of those attempts for the response.
+const ANSWER_TIME_MAX: Duration = Duration::from_millis(4 * CONNECT_MS_MAX * COMMAND_TIMEOUT_FACTOR as u64);
 const OF_MASTER: [(&str, &str); 5] = [
     ("statusz.txt", "/statusz"),
     ("flags.txt", "/flagz"),

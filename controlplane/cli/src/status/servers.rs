@@ -22,7 +22,7 @@ use crate::{
 /// A token that is refused is read anew, at most this often.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(10);
 /// The client's own timeouts suit a process that retries forever. With them, a command gives up on a busy master.
-const COMMAND_TIMEOUT_FACTOR: u32 = 4;
+pub const COMMAND_TIMEOUT_FACTOR: u32 = 4;
 
 pub struct Servers {
     pub each: Vec<UserServer>,

@@ -121,6 +121,16 @@ impl Cluster {
         answer.contains(" 201 ")
     }
 
+    /// Creates and deletes a ConfigMap. Returns the revision to which `undo` must go to restore it.
+    pub fn create_and_delete(&self, name: &str) -> String {
+        let path = format!("{CONFIG_MAPS}/{name}");
+        eventually("the object is created", || self.creates(0, name));
+        let created = self.get(0, &path).unwrap();
+        self.ask(0, "DELETE", &path, "");
+        assert_eq!(self.get(0, &path).unwrap()["reason"], "NotFound");
+        created["metadata"]["resourceVersion"].as_str().unwrap().to_owned()
+    }
+
     pub fn get(&self, master: usize, path: &str) -> Option<Value> {
         serde_json::from_str(self.ask(master, "GET", path, "").split_once("\r\n\r\n")?.1).ok()
     }

@@ -34,11 +34,7 @@ fn code_with_closed_pipes(arguments: &[&str]) -> Option<i32> {
 fn a_closed_pipe_changes_neither_the_work_nor_the_exit_code() {
     let (cluster, path) = (Cluster::of_one(), format!("{CONFIG_MAPS}/lost"));
     let [dir, kubeconfig] = ["", "kubeconfig"].map(|name| cluster.path(name).display().to_string());
-    eventually("the object is created", || cluster.creates(0, "lost"));
-    let created = cluster.get(0, &path).unwrap();
-    cluster.ask(0, "DELETE", &path, "");
-    assert_eq!(cluster.get(0, &path).unwrap()["reason"], "NotFound");
-    let revision = created["metadata"]["resourceVersion"].as_str().unwrap();
+    let revision = cluster.create_and_delete("lost");
 
     eventually("the status is healthy", || code_with_closed_pipes(&["status", "--kubeconfig", &kubeconfig]) == Some(0));
     for arguments in [
@@ -47,7 +43,7 @@ fn a_closed_pipe_changes_neither_the_work_nor_the_exit_code() {
         &["clusters"],
         &["status", "--dir", &dir],
         &["status", "--watch", "--kubeconfig", &kubeconfig],
-        &["undo", "configmap/lost", "--to", revision, "--yes", "--kubeconfig", &kubeconfig],
+        &["undo", "configmap/lost", "--to", &revision, "--yes", "--kubeconfig", &kubeconfig],
         &["history", "configmap/lost", "--kubeconfig", &kubeconfig],
         &["down", "--dir", &dir],
         &["up", "--dir", &dir],

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use crate::{
-    common::{eventually, ok},
+    common::ok,
     masters::{CONFIG_MAPS, Cluster},
     status::status,
 };
@@ -42,13 +42,8 @@ fn slow_kubeconfig(cluster: &Cluster, runtime: &Runtime) -> String {
 #[test]
 fn undo_and_status_wait_for_a_slow_handshake() {
     let (cluster, runtime, path) = (Cluster::of_one(), Runtime::new().unwrap(), format!("{CONFIG_MAPS}/lost"));
-    eventually("the object is created", || cluster.creates(0, "lost"));
-    let created = cluster.get(0, &path).unwrap();
-    cluster.ask(0, "DELETE", &path, "");
-    assert_eq!(cluster.get(0, &path).unwrap()["reason"], "NotFound");
-
-    let (kubeconfig, revision) = (slow_kubeconfig(&cluster, &runtime), &created["metadata"]["resourceVersion"]);
-    ok(&["undo", "configmap/lost", "--to", revision.as_str().unwrap(), "--yes", "--kubeconfig", &kubeconfig]);
+    let (revision, kubeconfig) = (cluster.create_and_delete("lost"), slow_kubeconfig(&cluster, &runtime));
+    ok(&["undo", "configmap/lost", "--to", &revision, "--yes", "--kubeconfig", &kubeconfig]);
     assert_eq!(cluster.get(0, &path).unwrap()["metadata"]["name"], "lost");
     let (_, status) = status(&kubeconfig);
     assert_eq!(status["storeLeader"], "m1", "{status}");
