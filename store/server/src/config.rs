@@ -57,6 +57,9 @@ pub struct StoreOptions {
     pub strict_reconfig_check: bool,
     /// Accept any certificate from the members that this one calls; the client side of `peer_tls` is not used.
     pub unverified_peers: bool,
+    /// Accept clients only once the member is [ready](crate::RunningStore::wait_until_ready). The metrics listeners do
+    /// not wait.
+    pub clients_wait_until_ready: bool,
 }
 
 /// How one member of the store runs.

@@ -5,7 +5,7 @@ use keelstone_raft::{RaftNode, RaftStatus};
 use keelstone_store_client::EtcdKv;
 use tokio::task::JoinHandle;
 
-use crate::{constants::QUORUM_RETRY_PAUSE, local_kv::LocalKv, member::Member};
+use crate::{local_kv::LocalKv, member::Member};
 
 /// A running member. Dropping it without [`RunningStore::shutdown`] stops it without the courtesies.
 pub struct RunningStore {
@@ -69,18 +69,7 @@ impl RunningStore {
     /// Waits until this member serves all that it is meant to: the member list has its name and URLs, it votes unless it
     /// was added as a learner, and it has applied what was committed up to then.
     pub async fn wait_until_ready(&self) {
-        let is_settled = |status: &RaftStatus| {
-            let own = status.members.get(&status.id);
-            own.is_some_and(|own| own.level > 0 && !(own.wants_vote && status.is_learner))
-        };
-        let mut status = self.member.status_watch();
-        loop {
-            let has_settled = status.wait_for(is_settled).await.is_ok();
-            if has_settled && self.member.raft.read_index().await.is_ok() && self.member.require_leader().is_ok() {
-                return;
-            }
-            tokio::time::sleep(QUORUM_RETRY_PAUSE).await;
-        }
+        self.member.wait_until_ready().await;
     }
 
     /// Waits until this member ended by itself, or the others removed it; says why.

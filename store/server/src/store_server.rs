@@ -98,6 +98,9 @@ impl StoreServer {
             let tls = port.acceptor(tls.client.as_ref());
             serving.push(match port.metrics_only {
                 true => env.spawn(ClientListener::new(Arc::clone(&member), None).run(bound, tls)),
+                false if options.clients_wait_until_ready => {
+                    env.spawn(listener.clone().run_when_ready(counted(bound), tls))
+                }
                 false => env.spawn(listener.clone().run(counted(bound), tls)),
             });
         }

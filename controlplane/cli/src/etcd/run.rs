@@ -67,7 +67,7 @@ pub fn run(arguments: &[String]) -> u8 {
     }
 }
 
-async fn serve(settings: Settings, more: MoreSettings) -> Result<(), Failure> {
+async fn serve(settings: Settings, mut more: MoreSettings) -> Result<(), Failure> {
     for note in &settings.notes {
         tracing::warn!("{note}");
     }
@@ -97,6 +97,8 @@ async fn serve(settings: Settings, more: MoreSettings) -> Result<(), Failure> {
     if let Some(level) = std::env::var(FEATURE_LEVEL).ok().and_then(|level| level.parse().ok()) {
         config.feature_level = level;
     }
+    // Otherwise the clients of an existing cluster would see an empty store at its new member.
+    more.store.clients_wait_until_ready = !has_data && !config.bootstrap;
     let store = StoreServer::start_with(env, config, engine, &more.store).await?;
     state.discard_damaged().await;
     let stop = asked_to_stop();

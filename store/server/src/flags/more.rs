@@ -36,6 +36,7 @@ impl MoreSettings {
         let store = StoreOptions {
             strict_reconfig_check: values.switch("strict-reconfig-check"),
             unverified_peers: peer.is_some(),
+            ..StoreOptions::default()
         };
         Ok(Self { store, self_signed: client.into_iter().chain(peer).collect() })
     }

@@ -76,6 +76,12 @@ impl ClientListener {
         }
     }
 
+    /// As [`ClientListener::run`], but connections wait in the listener's backlog until the member is ready.
+    pub async fn run_when_ready(self, listener: Box<dyn Listener>, tls: Option<Arc<dyn TlsAcceptor>>) {
+        self.member.stopping.run_until_cancelled(self.member.wait_until_ready()).await;
+        self.run(listener, tls).await;
+    }
+
     async fn serve(self, stream: GrpcStream) {
         let peer = stream.connect_info();
         let stopping = self.member.stopping.clone();

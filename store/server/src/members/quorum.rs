@@ -2,7 +2,7 @@
 
 use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
-use keelstone_raft::Timing;
+use keelstone_raft::{RaftStatus, Timing};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -24,6 +24,22 @@ impl Member {
     /// See [`keelstone_store_client::EtcdKv::slack`].
     pub fn slack(&self) -> Duration {
         self.patience().saturating_sub(Timing::default().election_timeout()).min(SLACK_MAX)
+    }
+
+    /// See [`crate::RunningStore::wait_until_ready`].
+    pub async fn wait_until_ready(&self) {
+        let is_settled = |status: &RaftStatus| {
+            let own = status.members.get(&status.id);
+            own.is_some_and(|own| own.level > 0 && !(own.wants_vote && status.is_learner))
+        };
+        let mut status = self.status_watch();
+        loop {
+            let has_settled = status.wait_for(is_settled).await.is_ok();
+            if has_settled && self.raft.read_index().await.is_ok() && self.require_leader().is_ok() {
+                return;
+            }
+            tokio::time::sleep(QUORUM_RETRY_PAUSE).await;
+        }
     }
 
     /// When a silence that began at `since` means that the quorum is lost, as far as is known now.

@@ -125,15 +125,15 @@ impl Session {
         let mut more_requests = true;
         let mut auth_changes = self.member.mvcc.auth_changes();
         loop {
-            // The response applies to every watch that the client knows, so none may be created during a hold.
-            let is_holding = self.round.as_ref().is_some_and(|round| round.hold.is_some());
+            // A progress response applies to every watch that the client knows, so none may be created during a hold.
+            let may_read = more_requests && self.round.as_ref().is_none_or(|round| round.hold.is_none());
             tokio::select! {
                 biased;
                 Some(report) = received.recv() => self.take(report).await,
                 Ok(()) = auth_changes.changed() => {
                     self.watches.values().for_each(|control| control.auth_changed.notify_one());
                 }
-                request = requests.next(), if more_requests && !is_holding => match request.map(|request| request.request_union) {
+                request = requests.next(), if may_read => match request.map(|request| request.request_union) {
                     // A client may close its side and go on reading.
                     None => more_requests = false,
                     Some(None) => {}

@@ -106,6 +106,23 @@ async fn a_member_joins_is_promoted_by_itself_and_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_client_of_a_new_member_can_wait_until_it_is_ready() {
+    let (dir, url, cluster) = (tempfile::tempdir().unwrap(), free_url(), Cluster::start(1).await);
+    let first = cluster.members[0].as_ref().unwrap();
+    first.kv().put(put("a", "1")).await.unwrap();
+    let add = pb::MemberAddRequest { peer_ur_ls: vec![url.clone()], is_learner: false };
+    let members = ClusterClient::new(dial(first)).member_add(add).await.unwrap().into_inner().members;
+    let mut options = StoreOptions::default();
+    options.clients_wait_until_ready = true;
+    let config = joining("second", &url, &members, dir.path());
+    let second = StoreServer::start_with(Env::os(), config, Arc::new(MemEngine::volatile()), &options).await.unwrap();
+    let status = MaintenanceClient::new(dial(&second)).status(pb::StatusRequest {}).await.unwrap().into_inner();
+    assert_eq!((status.header.unwrap().revision, status.is_learner), (2, false));
+    second.shutdown().await;
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_strict_check_refuses_changes_right_after_a_start() {
     let mut cluster = Cluster::start(3).await;
     cluster.stop(0).await;
