@@ -3,14 +3,17 @@
 package robustness
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
 	"go.etcd.io/etcd/tests/v3/framework/e2e"
 	"go.etcd.io/etcd/tests/v3/robustness/failpoint"
+	"go.etcd.io/etcd/tests/v3/robustness/identity"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
 	"go.etcd.io/etcd/tests/v3/robustness/report"
 	"go.etcd.io/etcd/tests/v3/robustness/scenarios"
@@ -28,10 +31,24 @@ func TestWithoutLogMemberReplace(t *testing.T) { explore(t, failpoint.MemberRepl
 func TestWithoutLogRegression(t *testing.T) {
 	testRunner.BeforeTest(t)
 	for _, scenario := range scenarios.Regression(t) {
+		if scenario.Failpoint == failpoint.BlackholeUntilSnapshot {
+			scenario.Failpoint = blackholeFollower{scenario.Failpoint}
+		}
 		if !scenario.Cluster.GoFailEnabled {
 			t.Run(scenario.Name, func(t *testing.T) { check(t, scenario) })
 		}
 	}
+}
+
+// blackholeFollower isolates a follower until it needs a snapshot. etcd's failpoint picks any member, but its proxy blocks
+// only incoming connections. Our leader replicates on outgoing ones, so it would never fall behind.
+type blackholeFollower struct{ failpoint.Failpoint }
+
+func (blackholeFollower) Inject(
+	ctx context.Context, t *testing.T, _ *zap.Logger, cluster *e2e.EtcdProcessCluster, _ time.Time, _ identity.Provider,
+) ([]report.ClientReport, error) {
+	follower := cluster.Procs[(cluster.WaitLeader(t)+1)%len(cluster.Procs)]
+	return nil, failpoint.Blackhole(ctx, t, follower, cluster, true)
 }
 
 // explore runs each exploratory scenario under one fault. A single member can only be killed.
