@@ -4,6 +4,7 @@
 
 mod cluster;
 mod kubernetes;
+mod leftovers;
 mod page;
 mod registry;
 mod results;
@@ -16,17 +17,15 @@ use clap::{Parser, builder::ArgPredicate};
 use keelstone_chaos_bed::{Failure, Outcome, Work, interrupt::until_interrupted, isolation};
 
 use crate::{
-    cluster::{Cluster, succeed},
+    cluster::Cluster,
     kubernetes::Kubernetes,
+    leftovers::Leftovers,
     results::{Changes, Results, Verdict, Verdicts, Which},
     suite::Suite,
 };
 
 /// Times that a test is tried while members of the store are lost.
 const ROUNDS_MAX: u32 = 6;
-/// Removes what a test of a fixed name makes. If a write of it was carried out and looked lost, it would be in the way for ever.
-const CLEAN_UP: [&str; 5] =
-    ["delete", "ipaddresses.networking.k8s.io", "255.255.255.255", "fe80::42:1dff:fe84:f9e2", "--ignore-not-found"];
 
 /// Runs Kubernetes' conformance tests against a cluster of its own.
 #[derive(Parser)]
@@ -178,13 +177,13 @@ async fn judge_on_store(arguments: &Arguments, work: &Work, chosen: &[String]) -
     let mut kubernetes = until_interrupted(starting).await?;
     let suite = Suite::new(&arguments.programs, &arguments.report, kubernetes.kubeconfig(), work.path())?;
     println!("{} tests; the suite's output is in {}", chosen.len(), suite.log().display());
-    let kubeconfig = kubernetes.kubeconfig();
+    let leftovers = Leftovers::new(&arguments.programs, kubernetes.kubeconfig()).await?;
     let tried = async {
         let mut missed = chosen.to_vec();
         for round in 1..=ROUNDS_MAX {
-            let mut kubectl = tokio::process::Command::new(arguments.programs.join("kubectl"));
-            let cleaned = succeed(kubectl.arg("--kubeconfig").arg(&kubeconfig).args(CLEAN_UP)).await;
-            if let Err(failure) = cleaned {
+            if round > 1
+                && let Err(failure) = leftovers.remove().await
+            {
                 println!("before round {round}: {}", failure.text());
             }
             // A lost write may also end a process of the suite, and with it all verdicts of the round.
