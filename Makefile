@@ -615,8 +615,9 @@ mixed-masters: deps build-chaos
 ##@ Comparisons with Kubernetes
 
 PROCS ?= 4
-# The revision under test: the commit, and whether the product has uncommitted changes.
-REVISION = $(shell git rev-parse --short HEAD)$(shell git diff --quiet HEAD -- store apiserver node controlplane || echo +changes)
+# The revision under test: the last commit of code, as in the release table, and whether the product has uncommitted changes.
+CODE_COMMIT = $(shell git rev-list --max-count=1 --abbrev-commit --abbrev=8 HEAD -- . ':!docs' ':!README.md' ':!chaos/e2e/*.tsv')
+REVISION = $(CODE_COMMIT)$(shell git diff --quiet HEAD -- store apiserver node controlplane || echo +changes)
 
 CONFORMANCE_FLAGS = --revision $(REVISION) --procs $(PROCS) $(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus "$$FOCUS") \
 	$(if $(PASSED),--passed) $(if $(MISSED),--missed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)

@@ -12,7 +12,7 @@ use std::{
 use clap::Args;
 use keelstone_bench::{
     report::Table,
-    usage::{cpu_time, resident_bytes},
+    usage::{anonymous_bytes, cpu_time, resident_bytes},
 };
 use keelstone_chaos_bed::{Disk, isolation::require};
 use nix::sys::stat::{major, minor};
@@ -54,6 +54,8 @@ struct Used {
     flushes: u64,
     written_bytes: u64,
     resident_bytes: u64,
+    /// The kernel may drop the unused pages of the program itself, so only this figure is comparable between machines.
+    anonymous_bytes: u64,
 }
 
 pub async fn idle(keelstone: &Path, runtime: &str, arguments: &IdleArguments, work: &Path) -> Outcome<()> {
@@ -98,23 +100,26 @@ async fn measure(all: &[Measured], names: Vec<&'static str>, minutes: u32) -> Ou
         add("flushes", "/min", &|a, b| (b.flushes - a.flushes) as f64 * 60.0 / seconds);
         add("written", "GB/day", &|a, b| (b.written_bytes - a.written_bytes) as f64 * 86_400.0 / seconds / 1e9);
         add("memory of the largest master", "MiB", &|_, b| b.resident_bytes as f64 / f64::from(1 << 20));
+        add("largest anonymous memory", "MiB", &|_, b| b.anonymous_bytes as f64 / f64::from(1 << 20));
     }
     Ok(())
 }
 
 fn used(cluster: &Cluster) -> Outcome<Used> {
-    let (mut cpu, mut largest) = (Duration::ZERO, 0);
+    let (mut cpu, mut resident, mut anonymous) = (Duration::ZERO, 0, 0);
     for master in &cluster.masters {
         let pid = cluster.pid(master).map(i32::cast_unsigned).filter(|pid| resident_bytes(*pid) > 0);
         let pid =
             pid.ok_or_else(|| Failure::broken(format!("{master} of {} has exited", cluster.keelstone.display())))?;
-        (cpu, largest) = (cpu + cpu_time(pid), largest.max(resident_bytes(pid)));
+        cpu += cpu_time(pid);
+        resident = resident.max(resident_bytes(pid));
+        anonymous = anonymous.max(anonymous_bytes(pid));
     }
     let device = std::fs::metadata(&cluster.dir)?.dev();
     let file = format!("/sys/dev/block/{}:{}/stat", major(device), minor(device));
     let (written_bytes, flushes) = written(&std::fs::read_to_string(&file)?)
         .ok_or_else(|| Failure::impossible(format!("{file} counts no flushes: this needs Linux 5.5 or later")))?;
-    Ok(Used { cpu, flushes, written_bytes, resident_bytes: largest })
+    Ok(Used { cpu, flushes, written_bytes, resident_bytes: resident, anonymous_bytes: anonymous })
 }
 
 /// The bytes and the flushes in a block device's `stat` file.
