@@ -399,7 +399,7 @@ e2e-machines: build-e2e deps-run $(if $(PROGRAM),,release)
 
 ## Test the downloads on a VM, an old glibc and emulated arm64 (root, Go)
 ## Options: PARTS="files arm64 image rootless machine"
-e2e-dist: deps dist build-chaos
+e2e-dist: deps dist build-e2e
 	@$(SCRIPTS)/deps machines rootless
 	@chaos/e2e/dist/run $(DIST) $(DIR)/dist $(PARTS)
 
