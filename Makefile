@@ -264,7 +264,7 @@ nightly: build-chaos
 ## Options: PARTS="a b" (run these again) SKIP='reason' (for PARTS)
 ## MINUTES=n (start no part after that time)
 release-check: deps-build
-	@$(call programs,keelstone-xtask) && $(BIN)/keelstone-xtask release-check $(DIR)/release-check
+	@cargo build --workspace --bin keelstone-xtask && $(BIN)/keelstone-xtask release-check $(DIR)/release-check
 
 ## Build a newer containerd than Debian's and test the agent with it (root, Go)
 containerd-2: deps
