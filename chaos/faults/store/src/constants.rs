@@ -21,8 +21,8 @@ pub const POLL: Duration = Duration::from_millis(100);
 pub const PAUSE: Duration = Duration::from_millis(150);
 /// Fewer acknowledged operations of a workload say nothing.
 pub const ACKNOWLEDGED_MIN: usize = 50;
-/// How long the clients may continue after the schedule until each workload has enough of them.
-pub(crate) const OVERTIME_MAX: Duration = Duration::from_secs(15);
+/// A run plays its schedule at most this often until each workload has enough of them.
+pub(crate) const ROUNDS_MAX: usize = 4;
 /// Answers of a watch that are kept.
 pub const WATCH_ANSWERS_MAX: usize = 1_000_000;
 /// A gap between acknowledged writes that is shorter is not told: it is the pace of the clients.

@@ -12,6 +12,7 @@ pub mod nemeses;
 pub mod planted;
 pub mod record;
 mod retry;
+mod rounds;
 mod run;
 pub mod schedule;
 mod strikes;

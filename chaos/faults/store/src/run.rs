@@ -15,10 +15,11 @@ use tokio::task::JoinHandle;
 
 use crate::{
     cluster::Cluster,
-    constants::{HEAL_TIME_MAX, OVERTIME_MAX, PAUSE, POLL, READY_TIME_MAX},
+    constants::{HEAL_TIME_MAX, PAUSE, READY_TIME_MAX},
     ending,
     nemeses::Nemesis,
     record::{Line, Recorder},
+    rounds::until_conclusive,
     schedule::{Planned, Schedule},
     strikes::{start_ended, strike},
     target::Target,
@@ -93,10 +94,8 @@ pub async fn run_paced(options: &Options, pause: Duration) -> Outcome<Recorded> 
         recorder.note(&format!("{name} does not strike: {why}"));
     }
     let clients = Clients::start(&cluster, options, pause, &recorder)?;
-    let struck = strike(&cluster, &schedule, &nemeses, &recorder).await;
-    if struck.is_ok() {
-        overtime(&options.workloads, &recorder).await;
-    }
+    let round = || strike(&cluster, &schedule, &nemeses, &recorder);
+    let struck = until_conclusive(&options.workloads, &recorder, round).await;
     let actors = clients.stop().await;
     struck?;
     let healed = heal(&cluster, &recorder).await;
@@ -190,17 +189,6 @@ async fn live(workload: Arc<dyn Workload>, mut actor: Actor, pause: Duration, st
         tokio::time::sleep(pause.mul_f64(share)).await;
     }
     actor
-}
-
-/// A short run on a busy machine can end a few operations before its verdict would count.
-async fn overtime(workloads: &[Arc<dyn Workload>], recorder: &Recorder) {
-    let reaches = |divisor: usize| {
-        workloads.iter().all(|one| recorder.acknowledged(one.name()) >= one.acknowledged_min() / divisor)
-    };
-    // Operations without faults must not make up most of the minimum. The verdict reports a workload that stays short.
-    if reaches(2) {
-        let _ = keelstone_env::eventually(OVERTIME_MAX, POLL, || std::future::ready(reaches(1))).await;
-    }
 }
 
 /// The faults are over: each member that does not run is started, and every member must serve.
