@@ -38,7 +38,8 @@ DEPS_UP := deps-build $(if $(IS_ROOT),deps-run)
 SUBMAKE := MAKEFLAGS= $(MAKE) --no-print-directory BUILT=$(BUILT)
 
 # A target builds the programs that it runs and no more; `--workspace` keeps the features, so that nothing is built twice.
-programs = $(if $(BUILT),true,$(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1)))
+programs-without-rocksdb = $(if $(BUILT),true,cargo build --workspace $(addprefix --bin ,$(1)))
+programs = $(if $(BUILT),true,$(ROCKS) && $(programs-without-rocksdb))
 release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addprefix --bin ,$(1))
 
 # `up` and `demo` use the profile that compiles fastest, and link its programs into $(BIN), where scripts expect them.
@@ -139,9 +140,8 @@ build-sim: deps-build
 build-chaos: $(DEPS_UP)
 	@$(call programs,keelstone keelstone-chaos keelstone-e2e keelstone-skip)
 
-# It does not need RocksDB.
 build-e2e: deps-build
-	@$(if $(BUILT),true,cargo build --workspace --bin keelstone-e2e)
+	@$(call programs-without-rocksdb,keelstone-e2e)
 
 ## Install the missing Debian packages for `make test` (starts no service)
 deps:
@@ -264,7 +264,7 @@ nightly: build-chaos
 ## Options: PARTS="a b" (run these again) SKIP='reason' (for PARTS)
 ## MINUTES=n (start no part after that time)
 release-check: deps-build
-	@cargo build --workspace --bin keelstone-xtask && $(BIN)/keelstone-xtask release-check $(DIR)/release-check
+	@$(call programs-without-rocksdb,keelstone-xtask) && $(BIN)/keelstone-xtask release-check $(DIR)/release-check
 
 ## Build a newer containerd than Debian's and test the agent with it (root, Go)
 containerd-2: deps

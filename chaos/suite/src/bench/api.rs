@@ -7,6 +7,7 @@ use std::{
 };
 
 use http::Method;
+use keelstone_bench::usage::resident_bytes;
 use serde_json::{Value, json};
 
 use super::{median, milliseconds};
@@ -15,7 +16,6 @@ use crate::{
     constants::{IMAGE, REQUEST_MAX, SETTLE_MAX},
     failure::{Failure, Outcome},
     http_client::{Connection, Endpoint},
-    processes::resident_bytes,
     report::eventually,
 };
 
@@ -40,7 +40,7 @@ pub async fn api(cluster: Cluster, pods: u32) -> Outcome<()> {
     creates(&endpoint, &namespace, pods).await?;
     lists(&mut connection, &namespace, pods).await?;
     for master in &cluster.masters {
-        let bytes = cluster.pid(master).and_then(resident_bytes).unwrap_or(0);
+        let bytes = cluster.pid(master).map_or(0, |pid| resident_bytes(pid.cast_unsigned()));
         println!("memory: {master}: {:.0} MB resident with {pods} pods", bytes as f64 / 1e6);
     }
     let path = format!("/api/v1/namespaces/{namespace}");

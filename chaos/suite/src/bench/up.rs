@@ -3,6 +3,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use keelstone_bench::usage::resident_bytes;
 use tokio::process::Command;
 
 use crate::{
@@ -10,7 +11,6 @@ use crate::{
     constants::SETTLE_MAX,
     failure::Outcome,
     kubectl::{self, Kubectl},
-    processes::resident_bytes,
     report::eventually,
 };
 
@@ -48,7 +48,7 @@ pub async fn up(keelstone: &Path, runtime: &str) -> Outcome<()> {
 pub async fn idle(cluster: &Cluster) -> Outcome<()> {
     tokio::time::sleep(IDLE_AFTER).await;
     for name in cluster.masters.iter().chain(&cluster.workers).chain([&"balancer".to_owned()]) {
-        let bytes = cluster.pid(name).and_then(resident_bytes).unwrap_or(0);
+        let bytes = cluster.pid(name).map_or(0, |pid| resident_bytes(pid.cast_unsigned()));
         println!("memory: {name}: {:.0} MB resident, idle for {IDLE_AFTER:?}", bytes as f64 / 1e6);
     }
     Ok(())
