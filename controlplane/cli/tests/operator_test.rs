@@ -36,6 +36,20 @@ if call "$api/wanted"; then create first && create second; fi
 exec sleep 999
 "#;
 
+/// The copy that creates the ConfigMap then only reads for a while. The other copy reports if it runs meanwhile.
+const READING_OPERATOR: &str = r#"
+api="https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/default/configmaps"
+call() { curl -sf --noproxy '*' --cacert /var/run/secrets/kubernetes.io/serviceaccount/ca.crt "$api" "$@"; }
+create() { call -H 'Content-Type: application/json' -d '{"metadata": {"name": "'$1'"}}'; }
+if create first; then
+    for _ in $(seq 20); do sleep 0.05 && call; done
+    touch /run/outside/idle
+else
+    [ -e /run/outside/idle ] || create too-early
+fi
+exec sleep 999
+"#;
+
 const CHART: &str = "
 apiVersion: apps/v1
 kind: Deployment
@@ -144,6 +158,19 @@ fn a_fault_is_replayed_and_reported() {
     let page = page(folder.path());
     let first = page.lines().find(|line| line.contains("id=first-1")).expect(&page);
     assert!(first.contains("+ metadata.name: &quot;second&quot;") && first.ends_with("no such write"), "{first}");
+}
+
+/// Otherwise the new leader could repair the damage of the late write by chance.
+#[test]
+fn a_paused_copy_resumes_only_when_the_new_leader_has_no_more_requests() {
+    if lacks_namespaces() {
+        return;
+    }
+    let folder =
+        folder("[sh, operator.sh]", "rest: 2s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'first')");
+    fs::write(folder.path().join("operator.sh"), READING_OPERATOR).unwrap();
+    let (code, said) = replay(folder.path(), "pause", 0);
+    assert!(code == Some(0) && said.contains("1/1 ok"), "{said}");
 }
 
 #[test]

@@ -30,6 +30,8 @@ pub struct Journal {
     pub revision: i64,
     /// The last change, fault, or new watch of the operator.
     active: Duration,
+    /// The last request, response or event that passed the proxy, except those of ignored resources.
+    exchanged: Duration,
     /// Whether the operator has made a request since its last start.
     pub is_connected: bool,
     /// The resources that it has begun to watch since its watches were last broken.
@@ -57,6 +59,7 @@ impl Journal {
             step: 0,
             revision: 0,
             active: Duration::ZERO,
+            exchanged: Duration::ZERO,
             is_connected: false,
             watching: BTreeSet::new(),
             has_news: false,
@@ -75,6 +78,11 @@ impl Journal {
         self.clock.now() - self.active
     }
 
+    /// Like [`Self::quiet`], but reads and writes that change nothing count too.
+    pub fn silent(&self) -> Duration {
+        self.quiet().min(self.clock.now() - self.exchanged)
+    }
+
     pub fn touch(&mut self) {
         self.active = self.clock.now();
     }
@@ -84,8 +92,10 @@ impl Journal {
     }
 
     pub fn note(&mut self, lane: Lane, text: String) {
-        if matches!(lane, Lane::Step | Lane::Fault) {
-            self.touch();
+        match lane {
+            Lane::Step | Lane::Fault => self.touch(),
+            Lane::Read | Lane::Write => self.exchanged = self.clock.now(),
+            _ => {}
         }
         if self.recording.timeline.len() < TIMELINE_ENTRIES_MAX {
             let ms = self.ms();
@@ -102,6 +112,7 @@ impl Journal {
 
     /// `has_changed` says that the write is noted next.
     pub fn note_answer(&mut self, place: usize, text: String, has_changed: bool) {
+        self.exchanged = self.clock.now();
         let write = has_changed.then_some(self.recording.writes.len());
         if let Some(entry) = self.recording.timeline.get_mut(place) {
             (entry.text, entry.write) = (text, write);

@@ -188,7 +188,7 @@ impl Run {
             self.heal();
             if fault.kind == Kind::Pause {
                 // Work that the leader still has in its queue would repair the damage by chance.
-                self.poll(|journal| journal.quiet() >= self.reaction_time()).await;
+                self.wait_for_queue().await;
                 self.journal().note(Lane::Fault, "the paused copy resumes, and its write arrives".into());
                 self.gate.send_modify(|gate| gate.resumed += 1);
                 self.command(Command::Resume);
@@ -206,6 +206,7 @@ impl Run {
             }
             // An operator that rests only on a fresh state is no worse for that.
             self.poll(|journal| self.is_up(journal) && journal.quiet() >= self.reaction_time()).await;
+            self.wait_for_queue().await;
             if !self.journal().scheduled.iter().any(|(fault, _)| fault.kind == Kind::Pause) {
                 self.command(Command::Retire);
             }
@@ -214,6 +215,13 @@ impl Run {
             self.poll(|journal| journal.quiet() >= self.reaction_time()).await;
             self.settle(step).await?;
         }
+    }
+
+    /// Waits for the rest of the operator's work, which can be many requests that change nothing. The wait has its own
+    /// limit, because an operator that polls is never silent.
+    async fn wait_for_queue(&self) {
+        let deadline = self.journal().clock.now() + 3 * self.job.spec.rest;
+        self.poll(|journal| journal.silent() >= self.reaction_time() || journal.clock.now() >= deadline).await;
     }
 
     /// Whether a cut has lasted into another step, or a missed state has passed.
