@@ -231,10 +231,11 @@ impl World {
             self.looked.hashes.observe(name, index, hash)?;
             // Only while all voters are known here, and by a membership that is committed, can a quorum be counted.
             let known = status.voters.iter().map(|id| ends.get(id).copied());
-            if let (true, Some(ends)) = (status.committed > 0, known.collect::<Option<Vec<_>>>()) {
-                if status.membership_index <= status.committed {
-                    commit_quorum::check(name, status.committed + 1, &ends)?;
-                }
+            if status.committed > 0
+                && status.membership_index <= status.committed
+                && let Some(ends) = known.collect::<Option<Vec<_>>>()
+            {
+                commit_quorum::check(name, status.committed + 1, &ends)?;
             }
         }
         Ok(())
