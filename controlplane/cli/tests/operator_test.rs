@@ -50,6 +50,19 @@ fi
 exec sleep 999
 "#;
 
+/// After a restart it polls for at least 30 s. It reports if its first lists are current, or if it gets to the end.
+const POLLING_OPERATOR: &str = r#"
+api="https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/default/configmaps"
+call() { curl -sf --noproxy '*' --cacert /var/run/secrets/kubernetes.io/serviceaccount/ca.crt "$api" "$@"; }
+create() { call -H 'Content-Type: application/json' -d '{"metadata": {"name": "'$1'"}}'; }
+if ! create first; then
+    for _ in $(seq 20); do sleep 0.05 && call -G -d resourceVersion=0 | grep '"first"' && create too-early; done
+    for _ in $(seq 300); do sleep 0.1 && call; done
+    create too-late
+fi
+exec sleep 999
+"#;
+
 const CHART: &str = "
 apiVersion: apps/v1
 kind: Deployment
@@ -170,6 +183,20 @@ fn a_paused_copy_resumes_only_when_the_new_leader_has_no_more_requests() {
         folder("[sh, operator.sh]", "rest: 2s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'first')");
     fs::write(folder.path().join("operator.sh"), READING_OPERATOR).unwrap();
     let (code, said) = replay(folder.path(), "pause", 0);
+    assert!(code == Some(0) && said.contains("1/1 ok"), "{said}");
+}
+
+#[test]
+fn a_stale_state_lasts_while_the_operator_makes_requests_but_only_up_to_a_limit() {
+    if lacks_namespaces() {
+        return;
+    }
+    let folder = folder(
+        "[sh, operator.sh]",
+        "rest: 2s\ntimeout: 60s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'first')",
+    );
+    fs::write(folder.path().join("operator.sh"), POLLING_OPERATOR).unwrap();
+    let (code, said) = replay(folder.path(), "stale", 0);
     assert!(code == Some(0) && said.contains("1/1 ok"), "{said}");
 }
 

@@ -150,7 +150,7 @@ impl Run {
                 let writes = journal.recording.writes.iter().filter(|write| write.point.step == step).count();
                 let may_be_done = writes >= baseline.writes(step) || journal.quiet() >= self.reaction_time();
                 // Only the end has to be the undisturbed one.
-                journal.quiet() >= 3 * rest
+                journal.quiet() >= self.reaction_time_max()
                     || (may_be_done && baseline.differences(step, &journal.recording.changes).is_empty())
             }
         };
@@ -220,7 +220,7 @@ impl Run {
     /// Waits for the rest of the operator's work, which can be many requests that change nothing. The wait has its own
     /// limit, because an operator that polls is never silent.
     async fn wait_for_queue(&self) {
-        let deadline = self.journal().clock.now() + 3 * self.job.spec.rest;
+        let deadline = self.journal().clock.now() + self.reaction_time_max();
         self.poll(|journal| journal.silent() >= self.reaction_time() || journal.clock.now() >= deadline).await;
     }
 
@@ -256,12 +256,17 @@ impl Run {
 
     /// An operator that is kept from the truth need not come to rest: it may fight the garbage collector.
     fn has_reacted(&self, journal: &Journal, begun: Duration) -> bool {
-        journal.quiet() >= self.reaction_time() || journal.clock.now() - begun >= 3 * self.job.spec.rest
+        journal.quiet() >= self.reaction_time() || journal.clock.now() - begun >= self.reaction_time_max()
     }
 
     /// The silence after which an operator that is up has reacted to what it has seen.
     fn reaction_time(&self) -> Duration {
         self.job.spec.rest / 3
+    }
+
+    /// The longest wait for a reaction that may never come, or never end.
+    fn reaction_time_max(&self) -> Duration {
+        self.job.spec.rest * 3
     }
 
     /// A start makes an operator look at every object, as its next periodic resync would.
