@@ -350,13 +350,14 @@ bugs: build-fuzz
 bugs-lifecycle: build-fuzz
 	$(FUZZ) --bugs --scenario lifecycle --samples 1 --shrink-trials 0 --jobs 2 $(if $(BUG),--only $(BUG))
 
-# Another cfg is another build, so it has a target directory of its own; RocksDB is not in it.
+# Another cfg is another build, so it has a target directory of its own; RocksDB is not in it. `make lint` does not see it.
 MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
 
 ## Simulate and test the store's core on madsim, which randomizes task order
 ## Options: MADSIM="--seed 7"
 madsim: deps-build
 	@export RUSTFLAGS="--cfg madsim --cfg tokio_unstable" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/madsim && \
+		cargo clippy -q -p keelstone-interleavings --all-targets -- -D warnings && \
 		cargo test -q -p keelstone-interleavings && cargo run -q -p keelstone-interleavings -- $(MADSIM)
 
 ##@ Real clusters: kubectl and faults
