@@ -36,11 +36,15 @@ if call "$api/wanted"; then create first && create second; fi
 exec sleep 999
 "#;
 
-/// The copy that creates the ConfigMap then only reads for a while. The other copy reports if it runs meanwhile.
-const READING_OPERATOR: &str = r#"
+/// The shell functions for the operators of [`assert_no_finding`].
+const FUNCTIONS: &str = r#"
 api="https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/default/configmaps"
 call() { curl -sf --noproxy '*' --cacert /var/run/secrets/kubernetes.io/serviceaccount/ca.crt "$api" "$@"; }
 create() { call -H 'Content-Type: application/json' -d '{"metadata": {"name": "'$1'"}}'; }
+"#;
+
+/// The copy that creates the ConfigMap then only reads for a while. The other copy reports if it runs meanwhile.
+const READING_OPERATOR: &str = "
 if create first; then
     for _ in $(seq 20); do sleep 0.05 && call; done
     touch /run/outside/idle
@@ -48,13 +52,10 @@ else
     [ -e /run/outside/idle ] || create too-early
 fi
 exec sleep 999
-"#;
+";
 
 /// After a restart it polls for at least 30 s. It reports if its first lists are current, or if it gets to the end.
 const POLLING_OPERATOR: &str = r#"
-api="https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/default/configmaps"
-call() { curl -sf --noproxy '*' --cacert /var/run/secrets/kubernetes.io/serviceaccount/ca.crt "$api" "$@"; }
-create() { call -H 'Content-Type: application/json' -d '{"metadata": {"name": "'$1'"}}'; }
 if ! create first; then
     for _ in $(seq 20); do sleep 0.05 && call -G -d resourceVersion=0 | grep '"first"' && create too-early; done
     for _ in $(seq 300); do sleep 0.1 && call; done
@@ -129,6 +130,15 @@ fn replay(folder: &Path, kind: &str, step: usize) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
+/// Injects a fault when the operator creates the ConfigMap `first`. Any additional ConfigMap is a finding.
+fn assert_no_finding(operator: &str, kind: &str, settings: &str) {
+    let steps = "steps:\n- wait: configmaps.exists(c, c.metadata.name == 'first')";
+    let folder = folder("[sh, operator.sh]", &format!("{settings}\n{steps}"));
+    fs::write(folder.path().join("operator.sh"), [FUNCTIONS, operator].concat()).unwrap();
+    let (code, said) = replay(folder.path(), kind, 0);
+    assert!(code == Some(0) && said.contains("1/1 ok"), "{said}");
+}
+
 fn page(folder: &Path) -> String {
     fs::read_to_string(folder.join("keelstone-test-results/report.html")).unwrap()
 }
@@ -179,11 +189,7 @@ fn a_paused_copy_resumes_only_when_the_new_leader_has_no_more_requests() {
     if lacks_namespaces() {
         return;
     }
-    let folder =
-        folder("[sh, operator.sh]", "rest: 2s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'first')");
-    fs::write(folder.path().join("operator.sh"), READING_OPERATOR).unwrap();
-    let (code, said) = replay(folder.path(), "pause", 0);
-    assert!(code == Some(0) && said.contains("1/1 ok"), "{said}");
+    assert_no_finding(READING_OPERATOR, "pause", "rest: 2s");
 }
 
 #[test]
@@ -191,13 +197,8 @@ fn a_stale_state_lasts_while_the_operator_makes_requests_but_only_up_to_a_limit(
     if lacks_namespaces() {
         return;
     }
-    let folder = folder(
-        "[sh, operator.sh]",
-        "rest: 2s\ntimeout: 60s\nsteps:\n- wait: configmaps.exists(c, c.metadata.name == 'first')",
-    );
-    fs::write(folder.path().join("operator.sh"), POLLING_OPERATOR).unwrap();
-    let (code, said) = replay(folder.path(), "stale", 0);
-    assert!(code == Some(0) && said.contains("1/1 ok"), "{said}");
+    // The timeout must not end the wait in place of the limit.
+    assert_no_finding(POLLING_OPERATOR, "stale", "rest: 2s\ntimeout: 60s");
 }
 
 #[test]
